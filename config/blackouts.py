@@ -88,14 +88,14 @@ class BlackoutSection(Section):
     weekdays: Days = Field(default=frozenset(), description="Days of the week.")
     daily: Windows | None = Field(
         default=None,
-        description="Times of day, excluding the end. An overnight window belongs to the day it starts on.",
+        description="Time ranges, excluding the end time. An overnight window belongs to the day it starts on.",
     )
     dates: Ranges | None = Field(
         default=None,
         description="A date (`2026-12-24`), a week (`2026-W52`), an inclusive range, or a list of these.",
     )
     days: Annotated[YearlyDays, BeforeValidator(_parse_days)] | None = Field(
-        default=None, description="Days of every year: `12-24`, `Dec 24`, `12-20..01-06`, or a list of these."
+        default=None, description="Dates that recur every year: `12-24`, `Dec 24`, `12-20..01-06`, or a list of these."
     )
     holidays: HolidaysSection | None = Field(default=None, description="Public holidays of a country.")
     ical: SecretStr | None = Field(
@@ -115,7 +115,7 @@ class BlackoutSection(Section):
             "Defaults to 1h for a URL and 1m for a file."
         ),
     )
-    calendar: str = Field(default="", description="Name of an entry of `calendars`.")
+    calendar: str = Field(default="", description="Name of an entry in `calendars`.")
     zone: Zone = Field(default="", description="IANA time zone of this window. Defaults to `timezone`.")
     monkeys: Annotated[Names, Some] = Field(
         default=(), description="Monkeys that this window applies to. Defaults to all."
@@ -154,7 +154,7 @@ class BlackoutSection(Section):
 
 
 def shown(ical: str) -> str:
-    """Return a calendar's location for display. A URL is cut to its scheme and host, as the rest may be secret."""
+    """Return a calendar's path or URL for display. A URL shows only its scheme and host: the rest may be secret."""
     parts = urlsplit(ical)
     if not parts.netloc:
         return ical

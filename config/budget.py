@@ -71,10 +71,10 @@ class MonkeyBudget(Section):
     concurrent: Limit = Field(default=None, description="Maximum number of active faults.")
     per_hour: Limit = Field(default=None, description="Maximum number of faults started within an hour.")
     per_day: Annotated[Rate | None, BeforeValidator(_parse_rate)] = Field(
-        default=None, description="Maximum number of faults started within 24 hours. `1/3` is one in 3 days."
+        default=None, description="Maximum number of faults started within 24 hours. `1/3` means one every 3 days."
     )
     per_group: Limit = Field(
-        default=None, description="Maximum number of active faults in one group (workload, Auto Scaling Group)."
+        default=None, description="Maximum number of active faults in one group (a workload or an Auto Scaling Group)."
     )
     per_namespace: Limit = Field(default=None, description="Maximum number of active faults in one namespace.")
     per_node: Limit = Field(default=None, description="Maximum number of active faults on one node.")

@@ -1,4 +1,4 @@
-"""Detect changes to the configuration, or to a secret that it refers to, while an agent is running."""
+"""Detect changes to the configuration or its secrets while an agent is running."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ EVERY = 2.0
 class ConfigWatcher:
     """Calls ``on_change`` when the configuration changes. An invalid change is rejected, and has no effect.
 
-    ``on_return`` is called when a rejected change is undone, so that the file matches the active configuration again.
+    ``on_return`` is called when a rejected change is undone and the file matches the active configuration again.
     ``file_is_known`` is true if the file's current content has already been rejected.
     """
 
@@ -68,7 +68,10 @@ class ConfigWatcher:
         self._is_refused = False
 
     def _check_secrets(self) -> None:
-        """Restart the agent if a secret has changed, unless only ``safety.probes`` uses it: probes reload secrets."""
+        """Call ``on_change``, which restarts the agent, if a secret has changed.
+
+        Secrets that only ``safety.probes`` uses are ignored, because probes reload their own secrets.
+        """
         before, last = self._secrets.loaded, self.loaded.settings
         changed = self._secrets.read()
         if changed is before:
@@ -105,7 +108,7 @@ class SecretReader(Struct):
                 try:
                     self.loaded = self.loaded.with_new_secrets()
                 except ConfigError as error:
-                    warn("the changed secrets are invalid, so the previous ones stay in effect", why=str(error))
+                    warn("the new secrets are invalid, so the previous ones stay in effect", why=str(error))
             return self.loaded
 
     def _read_files(self) -> tuple[bytes | None, ...]:

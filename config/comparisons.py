@@ -17,7 +17,7 @@ MOST_SAMPLES = 1000
 
 
 class Serve(Listener):
-    """The server that rollout tools and pipelines query. An agent starts it if this section or `comparisons` is set."""
+    """The API server for rollout tools and pipelines. An agent starts it if this section or `comparisons` is set."""
 
     NAME: ClassVar[str] = "serve"
 
@@ -25,7 +25,7 @@ class Serve(Listener):
 
 
 class ComparisonSection(JudgeSection):
-    """Compare a new release with the old one. In its metrics, `$members` stands for each release's name."""
+    """Compare a new release with the old one. In the metrics, `$members` expands to each release's name."""
 
     FOR_ALL: ClassVar[frozenset[str]] = (JudgeSection.FOR_ALL - {"control"}) | {
         "warm_up",
@@ -41,7 +41,7 @@ class ComparisonSection(JudgeSection):
     at_least: Duration = Field(
         default=timedelta(minutes=4),
         ge=timedelta(0),
-        description="Minimum period of metrics to compare before the verdict can be `pass`.",
+        description="Minimum period that the compared metrics must cover before the verdict can be `pass`.",
     )
     last: Duration = Field(default=timedelta(hours=1), description="Maximum period to compare.")
     timeout: Duration | None = Field(
@@ -65,8 +65,8 @@ class ComparisonSection(JudgeSection):
         if self.last < shortest:
             yield "last", f"no release could pass within {span(self.last)}", f"use {span(shortest)} or more"
         elif self.last > MOST_SAMPLES * every:
-            why = f"this would take more than {MOST_SAMPLES} samples, at one every {span(every)}"
-            yield "last", why, "use a shorter time, or a longer `every`"
+            why = f"this period would need more than {MOST_SAMPLES} samples, at one every {span(every)}"
+            yield "last", why, "use a shorter period, or increase `every`"
 
 
 def wrong_names(comparisons: Mapping[str, ComparisonSection]) -> list[tuple[str, str, str]]:

@@ -17,8 +17,8 @@ class ConsoleSection(Section):
     listen: str = Field(
         default=LISTEN,
         description=(
-            "Loopback address and port. If the port is 0 or taken, a free one is used. An empty string disables "
-            "the agent's console."
+            "Loopback address and port. If the port is 0 or already in use, a free one is chosen. An empty string "
+            "disables the agent's console."
         ),
     )
     start: bool = Field(
@@ -26,7 +26,8 @@ class ConsoleSection(Section):
         description="Allow console users to start or continue game days and to lift halts. Stopping is always allowed.",
     )
     game_days: Names = Field(
-        default=(), description="Game day files that the console can start, relative to the configuration file."
+        default=(),
+        description="Game day files that the console can start. Paths are relative to the configuration file.",
     )
 
     @field_validator("listen")

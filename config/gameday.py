@@ -53,10 +53,11 @@ def _pause(value: object) -> timedelta | str:
         pause = parse_duration(value if isinstance(value, str) else "")
     except ValueError as error:
         raise ValueError(
-            f"{quoted(str(value))} is not a valid pause: use a duration such as 90s or 30m, or {ASK}"
+            f"{quoted(str(value))} is not a valid pause: use a duration such as 90s or 30m, "
+            f"or `{ASK}` to wait for a command"
         ) from error
     if pause > LONGEST_HOLD:
-        raise ValueError(f"{value} is too long: use at most {span(LONGEST_HOLD)}, or {ASK}")
+        raise ValueError(f"{value} is too long: use at most {span(LONGEST_HOLD)}, or `{ASK}` to wait for a command")
     return pause
 
 
@@ -117,7 +118,7 @@ class KnownNames(Value):
 
     ``monkeys`` maps each monkey to its fault duration, and ``faults`` maps each fault to its parameter validator.
 
-    ``check_hold`` yields the reasons that a step's ``hold`` (fault duration) is too long for its monkey or fault.
+    ``check_hold`` yields the reasons why a step's ``hold`` (fault duration) is too long for its monkey or fault.
     ``lasts`` returns how long the step's fault will last.
     """
 
@@ -190,7 +191,7 @@ def missing_targets(path: Path, reasons: Mapping[int, str]) -> ConfigError:
 
 
 def _probes(game_day: GameDay) -> dict[int, dict[str, SteadyStateSection]]:
-    """Return the probes by step number, then by key in the file. Step 0 stands for the whole game day."""
+    """Return the probes, indexed by step number and then by key path. Step 0 stands for the whole game day."""
     found = {0: keyed(KEY, game_day.steady_state)}
     return found | {n: keyed(f"steps[{n - 1}].{KEY}", step.steady_state) for n, step in enumerate(game_day.steps, 1)}
 

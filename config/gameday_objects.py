@@ -28,9 +28,9 @@ class NamedProbe(SteadyStateSection):
 class GameDayObjects(Section):
     """The monkeys, probes and limits for GameDay objects. If no monkey is listed, GameDay objects are ignored."""
 
-    monkeys: Names = Field(default=(), description="Monkeys that steps may use. If empty, GameDays are ignored.")
+    monkeys: Names = Field(default=(), description="Monkeys that GameDays may run. If empty, GameDays are ignored.")
     probes: Mapping[str, NamedProbe] = Field(default={}, description="Named probes that GameDays may use.")
-    at_once: int = Field(default=4, ge=1, le=20, description="Maximum concurrent game days, one per namespace.")
+    at_once: int = Field(default=4, ge=1, le=20, description="Maximum concurrent game days (one per namespace).")
     per_hour: int = Field(default=12, ge=1, le=600, description="Maximum game days started per hour in one namespace.")
     per_namespace: int = Field(
         default=50,
@@ -76,5 +76,5 @@ def _leaves_namespace(monkey: Any) -> str:
     for fault in monkey.plugin.needs.faults:
         plugin = installed("fault").get(fault)
         if plugin and ("list", "", "pods", "") in plugin.options.granted_everywhere():
-            return f"injects {fault}, which affects a node and the pods of all namespaces on it"
+            return f"injects {fault}, which affects a node and all its pods, in any namespace"
     return ""

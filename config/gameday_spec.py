@@ -35,7 +35,7 @@ class ObjectStep(Section):
     target: str = Field(
         default="",
         max_length=300,
-        description="A target in this namespace, such as web or pod web-1. By default, the monkey selects one.",
+        description="A target in this namespace, such as `web` or `pod web-1`. By default, the monkey selects one.",
     )
     hold: Duration | None = Field(
         default=None,
@@ -47,7 +47,7 @@ class ObjectStep(Section):
     pause: Annotated[Duration | None, BeforeValidator(lambda value: None if value == ASK else value)] = Field(
         default=timedelta(0),
         le=LONGEST_HOLD,
-        description="Time to wait after the step, such as 30s. If set to ask, the game day waits for a go-on command.",
+        description="Time to wait after the step, such as 30s. With `ask`, the game day waits for a `go-on` command.",
     )
     overlap: bool = Field(default=False, description="Start the next step while this fault is still active.")
     expect: Literal["injected", "denied", "any"] = Field(
@@ -78,7 +78,7 @@ class ObjectStep(Section):
 
 
 class GameDaySpec(Section):
-    """Faults that are injected in order. Each generation of the spec runs once, or at the times of its schedule."""
+    """A sequence of faults. The game day runs once for each generation of the spec, or on its schedule if set."""
 
     steps: tuple[ObjectStep, ...] = Field(
         max_length=MOST_STEPS,
@@ -89,7 +89,7 @@ class GameDaySpec(Section):
         max_length=MOST_PROBES,
         description="Names of the fleet's probes that must pass throughout the game day.",
     )
-    first: int = Field(default=1, alias="from", ge=1, description="Number of the step to start at.")
+    first: int = Field(default=1, alias="from", ge=1, description="Number of the first step to run.")
     schedule: Schedule | None = Field(
         default=None, description="Run on this schedule, in the fleet's time zone, instead of immediately."
     )
@@ -120,7 +120,7 @@ def read_spec(values: object, namespace: str, settings: Settings) -> GameDaySpec
     """Parse a GameDay's spec. Errors never reveal names that are available only to other namespaces.
 
     Raises:
-        LocatedError: the spec is invalid. It lists every error by its key under ``spec``.
+        LocatedError: the spec is invalid. The exception lists every error by its key under ``spec``.
     """
     spec = read_section(GameDaySpec, values)
     wrong = list(_check_probes("probes", spec.probes, namespace, settings))

@@ -8,12 +8,12 @@ NAME = r"^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?)?$"
 
 
 class HaltSection(Section):
-    """The sources other than the ledger that can halt the fleet: a file and a ConfigMap."""
+    """A file and a ConfigMap that can halt the fleet, in addition to a halt recorded in the ledger."""
 
     file: str = Field(
         default="simian.halt",
         min_length=1,
-        description="The fleet is halted while a file exists at this path, relative to the configuration file.",
+        description="Path of the halt file, relative to the configuration file. While it exists, the fleet is halted.",
     )
     namespace: str = Field(
         default="",

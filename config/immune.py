@@ -30,7 +30,7 @@ class WatchEntry(Section):
     name: str = Field(
         pattern=r"^[a-z0-9][a-z0-9-]{0,39}$",
         examples=["shop"],
-        description="Name of this entry. Events show `immune/NAME` as their monkey.",
+        description="Name of this entry. Its events are recorded under the monkey name `immune/NAME`.",
     )
     select: WorkloadSelect = optional_section("Workloads to watch. Defaults to all.")
     steady_state: tuple[SteadyStateSection, ...] = Field(
@@ -41,8 +41,9 @@ class WatchEntry(Section):
     def _check_probes(self) -> WatchEntry:
         if not self.steady_state:
             raise LocatedError([("steady_state", "is empty, so nothing would be measured", "add a probe")])
+        why = "the probe checks one node, but a workload does not run on a single node"
         mistakes = [
-            (key, "a workload does not run on a single node", "use $namespace and $name in a query")
+            (key, why, "use $namespace and $name in a query")
             for key, probe in keyed("steady_state", self.steady_state).items()
             if probe.node_pressure or any(query and "node" in query.names for query in (probe.query, *probe.matchers))
         ]
@@ -52,7 +53,7 @@ class WatchEntry(Section):
 
 
 class HookSection(Section):
-    """The webhook that is notified of a failed rollout, so that a pipeline can revert it."""
+    """The webhook that is notified of a failed rollout, so that a pipeline can revert the change."""
 
     url: Url = Field(
         shown=shown,
@@ -77,7 +78,7 @@ class HookSection(Section):
 
 
 class Immune(Section):
-    """How the agent monitors workloads and responds after a fault or a rollout. By default, it does neither."""
+    """How the agent monitors workloads after a fault or a rollout, and responds to violations. Off by default."""
 
     after_fault: Duration | None = Field(
         default=None,
@@ -93,7 +94,7 @@ class Immune(Section):
     )
     watch: tuple[WatchEntry, ...] = Field(
         default=(),
-        description="Steady states for rollouts. The first entry that matches a workload applies.",
+        description="Steady-state conditions to check after rollouts. The first entry that matches a workload applies.",
     )
     rollback: bool = Field(
         default=False,
@@ -111,7 +112,7 @@ class Immune(Section):
     )
     commit_annotations: Names = Field(
         default=("simian-army/commit", "configmanagement.gke.io/token", "org.opencontainers.image.revision"),
-        description="Pod template or workload annotations that hold the commit, in order of preference.",
+        description="Pod template or workload annotations that hold the commit ID, in order of preference.",
     )
 
     def probes(self, number: int) -> dict[str, SteadyStateSection]:

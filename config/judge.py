@@ -27,7 +27,7 @@ MemberQuery = Annotated[
 
 
 class JudgeMetric(Section):
-    """A metric that is compared between the members of a group that a fault affects and those it does not."""
+    """A metric that is compared between a group's affected and unaffected members during a fault."""
 
     name: str = Field(pattern=r"^\S(.{0,58}\S)?$", examples=["latency"], description="Name of the metric in reports.")
     query: MemberQuery | None = Field(
@@ -48,7 +48,8 @@ class JudgeMetric(Section):
         default={},
         examples=["{InstanceId: $members}"],
         description=(
-            "All dimensions of the metric. `$members` expands to each member's name, and the members' mean is compared."
+            "All dimensions of the metric. `$members` expands to each member's name, and the mean across members "
+            "is compared."
         ),
     )
     statistic: str = Field(
@@ -69,7 +70,7 @@ class JudgeMetric(Section):
     fatal: Annotated[float, BeforeValidator(parse_times)] = Field(
         default=FATAL,
         examples=["5x"],
-        description="Fail regardless of other metrics if this metric is clearly worse by this factor.",
+        description="If this metric is clearly worse by this factor, the verdict is `fail` regardless of the others.",
     )
     limit: float | None = Field(
         default=None,
@@ -80,9 +81,9 @@ class JudgeMetric(Section):
     role: Role | None = Field(
         default=None,
         description=(
-            "A `guard` metric (unrelated to safety guards) can end the fault alone, `scored` metrics end it by "
-            "their combined score, and `info` metrics never do. Defaults to `guard`, or `scored` for a query with"
-            " several series."
+            "A `guard` metric (unrelated to safety guards) can end the fault on its own. `scored` metrics can end it "
+            "through their combined score, and `info` metrics never end it. Defaults to `guard`, or to `scored` for "
+            "a query with several series."
         ),
     )
     group: str = Field(
@@ -105,7 +106,7 @@ class JudgeMetric(Section):
                 yield "query", "the query is missing", 'use a query such as max(latency_seconds{pod=~"$members"})'
             elif counter := raw_counter(self.query.text):
                 why = (
-                    f"{counter} is a counter, which resets to 0 when a pod restarts and would then look like an "
+                    f"{counter} is a counter, which resets to 0 when a pod restarts, so a restart would look like an "
                     "improvement"
                 )
                 yield "query", why, f"compare its rate instead: rate({counter}{{...}}[1m])"
@@ -119,7 +120,7 @@ class JudgeMetric(Section):
         elif not any(MEMBERS in value for value in self.dimensions.values()):
             yield (
                 "dimensions",
-                "the dimensions are the same for all members",
+                "no dimension uses $members, so the dimensions are the same for all members",
                 "use a setting such as {InstanceId: $members}",
             )
 
@@ -149,7 +150,7 @@ class JudgeSection(ProbeSection):
     )
     control: Names = Field(
         default=(),
-        description="Control group members, such as `web-baseline-*`. Defaults to the group's unaffected members.",
+        description="Members to use as the control, such as `web-baseline-*`. Defaults to the unaffected members.",
     )
     weights: Mapping[str, Annotated[float, Field(ge=0)]] = Field(
         default={},
@@ -201,7 +202,7 @@ class JudgeSection(ProbeSection):
 
     def _wrong_for_cloudwatch(self) -> Iterator[tuple[str, str, str]]:
         if self.interval % timedelta(minutes=1):
-            yield "every", "must be whole minutes for CloudWatch", "use a setting such as every: 1m"
+            yield "every", "must be a whole number of minutes for CloudWatch", "use a setting such as every: 1m"
         if any("*" in name for name in self.control):
             yield "control", "CloudWatch does not support wildcards", "use full member names, without *"
 
@@ -212,7 +213,7 @@ class JudgeSection(ProbeSection):
             why = (
                 f"a fault of {hold.total_seconds():g} s yields too few samples: at least {FEWEST_SAMPLES} are required"
             )
-            fix = f"set every: {longest}s, or a longer hold"
+            fix = f"set every: {longest}s, or use a longer hold"
             if self.cloudwatch and longest < 60:
                 fix = f"set hold: {FEWEST_SAMPLES}m or more"
             yield "judge.every", why, fix

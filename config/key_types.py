@@ -39,7 +39,7 @@ def _days(value: object) -> object:
 
 
 def _parts(value: object) -> list[Any]:
-    """Return a list's entries, the parts of a comma-separated string (as in chaoskube), or else the single value."""
+    """Convert a list, a comma-separated string (as in chaoskube) or a single value to a list."""
     if not isinstance(value, str):
         return value if isinstance(value, list) else [value]
     check_length(value)
@@ -99,7 +99,7 @@ def _check_kubernetes_names(patterns: tuple[str, ...]) -> tuple[str, ...]:
 
 def _require_some(names: tuple[str, ...]) -> tuple[str, ...]:
     if not names:
-        raise ValueError("an empty list would match everything: list some names, or remove it")
+        raise ValueError("an empty list would match everything: list some names, or remove the key")
     return names
 
 

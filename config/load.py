@@ -63,7 +63,7 @@ class LoadedConfig(Value):
 
     @contextmanager
     def locating(self) -> Iterator[None]:
-        """Add the file and line number to any ConfigError from the ``with`` block that names only a key."""
+        """Add the file and line number to any ConfigError that is raised in the ``with`` block without them."""
         try:
             yield
         except ConfigError as error:
@@ -99,18 +99,18 @@ def load_for_reading(path: Path, vet: Vet = allow_any_plugin) -> LoadedConfig:
 def load_monkeys(path: Path, vet: Vet = allow_any_plugin) -> tuple[MonkeyEntry, ...]:
     """Read only the monkeys of a config file, for a process that connects to nothing and may have no secrets.
 
-    Monkeys that refer to a secret which cannot be read are left out.
+    Monkeys that refer to an unreadable secret are omitted.
 
     Raises:
-        ConfigError: the file is invalid. Errors are ignored in sections and monkeys that use an unreadable secret.
+        ConfigError: the file is invalid. Errors in sections and monkeys that use an unreadable secret are ignored.
     """
     return _read(path, vet).monkeys()
 
 
 def load_for_serving(path: Path) -> LoadedConfig:
-    """Read only ``comparisons`` and ``serve``, with ``platforms.aws`` for CloudWatch. The file needs nothing else.
+    """Read only ``comparisons``, ``serve`` and, for CloudWatch, ``platforms.aws``. No other section is required.
 
-    The other settings are inert placeholders.
+    In the result, all other settings are placeholders that have no effect.
 
     Raises:
         ConfigError: these sections are invalid, a key is unknown, or there is no comparison.
@@ -220,7 +220,7 @@ def _part_of(path: str) -> str:
 
 
 def _is_about(path: str, keys: Iterable[str]) -> bool:
-    """Return whether the key ``path`` is one of ``keys``, or is nested above or below one of them."""
+    """Return whether the key ``path`` is one of ``keys``, or is an ancestor or descendant of one."""
     return any(f"{key}.".startswith((f"{path}.", f"{path}[")) or path.startswith(f"{key}[") for key in keys)
 
 
@@ -231,7 +231,7 @@ def _is_to_revert(path: str) -> bool:
 
 
 def insert_secrets(path: Path, lines: Lines, value: Any, where: str) -> Any:
-    """Resolve the secret references in the part of a file at ``where``.
+    """Resolve the secret references in ``value``, which is found at the key path ``where`` in the file.
 
     Raises:
         ConfigError: a secret cannot be read.
@@ -276,7 +276,7 @@ class _ReferenceResolver(Value):
         except UnicodeDecodeError:
             return self._mistake(where, f"{match[0]} is not UTF-8 text", "check the path")
         except OSError as error:
-            hint = "use a file that this user can read"
+            hint = "use a file that the current user can read"
             if isinstance(error, FileNotFoundError):  # `simian init` creates a key only with a new configuration
                 hint = f"create the file{' (for a new fleet, with `openssl rand -hex 32`)' if where == 'key' else ''}"
             return self._mistake(where, f"{match[0]} cannot be read: {error.strerror}", hint)

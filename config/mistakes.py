@@ -39,7 +39,7 @@ def read_model(
 
 
 def locate(error: LocatedError, path: Path, lines: Lines) -> list[Mistake]:
-    """Convert validation errors to configuration errors with file and line, sorted by line."""
+    """Convert validation errors to configuration errors that have a file and line number, sorted by line."""
     found = [Mistake(str(path), line_of(lines, key), key, message, hint or "") for key, message, hint in error.found]
     return sorted(found, key=lambda mistake: mistake.line)
 

@@ -37,7 +37,7 @@ V = TypeVar("V", bound=Value)
 
 
 class LocatedError(ValueError):
-    """A validation error that lists every problem in a value, each with its nested key."""
+    """A validation error that lists every problem in a value, each with its key path within that value."""
 
     def __init__(self, found: Sequence[Found]) -> None:
         super().__init__("; ".join(message for _, message, _ in found))
@@ -87,7 +87,7 @@ class FieldInfo(Value):
 
     @property
     def annotation(self) -> Any:
-        """Return the key's type. Evaluating it is slow, so that happens only if a file has the key."""
+        """Return the key's type. Evaluation is slow, so it is deferred until a file uses the key."""
         return _evaluate(self.section, self.hint)
 
 
@@ -140,7 +140,7 @@ def field_validator(*keys: str, mode: Literal["before", "after"] = "after") -> C
 
 
 def model_validator(*, mode: Literal["before", "after"]) -> Callable[[Any], Any]:
-    """Register a method that validates the section, or a class method that validates its raw values."""
+    """Register a method that validates the parsed section, or a class method that validates its raw values."""
     return lambda method: SectionValidator(getattr(method, "__func__", method), ("",), mode == "before")
 
 
@@ -166,7 +166,7 @@ class Section:
         return kind(**{name: getattr(self, name) for name in kind.__struct_fields__})
 
     def model_copy(self, update: Mapping[str, Any]) -> Self:
-        """Return a copy with some values replaced. They are not validated."""
+        """Return a copy with some values replaced. The new values are not validated."""
         copy = type(self)(self.model_fields_set)
         vars(copy).update(vars(self), **update)
         return copy
@@ -192,7 +192,7 @@ class Section:
 
 
 def _shown(value: Any) -> Any:
-    """Convert a value to a type that msgspec supports, without secrets."""
+    """Convert a value to a type that msgspec supports, leaving out any secrets."""
     if not isinstance(value, Section):
         return str(value)
     show = {name: field.shown for name, field in fields_of(type(value)).items() if field.shown}

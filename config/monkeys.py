@@ -27,7 +27,7 @@ class Approval(Section):
         default=timedelta(hours=4),
         ge=timedelta(minutes=1),
         le=LONGEST_WAIT,
-        description="How long to wait for approval before dropping the fault.",
+        description="How long to wait for approval before the request expires.",
     )
 
     def misplaced(self, on: str) -> list[tuple[str, str, str]]:
@@ -35,7 +35,7 @@ class Approval(Section):
         if on == "kubernetes":
             return []
         why = f"approval is not supported on {on}: it relies on a Kubernetes annotation and RBAC"
-        return [("approval", why, "remove it, and start the monkey manually with `simian once`")]
+        return [("approval", why, "remove approval, and start the monkey manually with `simian once`")]
 
 
 SHORTEST_ANNOUNCEMENT = timedelta(minutes=1)
@@ -53,14 +53,14 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
     if monkey.announce is None:
         return
     if monkey.on != "kubernetes":
-        why = f"announce is not supported on {monkey.on}: owners need a Kubernetes annotation to exclude their targets"
+        why = f"announce is not supported on {monkey.on}: owners can only opt out with a Kubernetes annotation"
         yield "announce", why, "remove it; `simian plan --ical` lists upcoming runs"
     if monkey.schedule.after:
-        why = "a run after a rollout cannot be announced in advance"
-        yield "announce", why, "use schedule.every, cron or mtbf, or remove it"
+        why = "a run triggered by a rollout cannot be announced in advance"
+        yield "announce", why, "use schedule.every, cron or mtbf, or remove announce"
     if monkey.schedule.manual:
         why = "a manual run cannot be announced in advance"
-        yield "announce", why, "use schedule.every, cron or mtbf, or remove it"
+        yield "announce", why, "use schedule.every, cron or mtbf, or remove announce"
     if monkey.approval:
         why = "a fault that requires approval has no fixed time to announce"
         yield "announce", why, "remove either announce or approval"
@@ -74,7 +74,7 @@ class EachGroup(Section):
     """How often each group gets a fault. ``mean`` and ``min`` must both be in days, or both in working days."""
 
     mean: Annotated[WholeDays, BeforeValidator(_parse_days)] = Field(
-        description="Mean time between two faults in one group, in working days or days."
+        description="Mean time between two faults in one group, in days or working days."
     )
     min: Annotated[WholeDays, BeforeValidator(_parse_days)] | None = Field(
         default=None,
@@ -86,7 +86,7 @@ class EachGroup(Section):
         if self.min is not None and self.min.working != self.mean.working:
             raise ValueError(f"mean is {self.mean}, but min is {self.min}: use days for both, or working days for both")
         if self.least.count > self.mean.count:
-            raise ValueError(f"mean is {self.mean}, which is less than min, {self.least}")
+            raise ValueError(f"mean is {self.mean}, which is less than min ({self.least})")
         return self
 
     @property
@@ -106,7 +106,7 @@ class EachGroup(Section):
                 (
                     "schedule.after",
                     why,
-                    "remove each_group, and use budget.cooldown for the minimum time between faults",
+                    "remove each_group, and use budget.cooldown to set the minimum time between faults",
                 )
             )
         if monkey.schedule.manual:
@@ -115,7 +115,7 @@ class EachGroup(Section):
                 (
                     "schedule.manual",
                     why,
-                    "remove each_group, and use budget.cooldown for the minimum time between faults",
+                    "remove each_group, and use budget.cooldown to set the minimum time between faults",
                 )
             )
         if monkey.budget.cooldown is not None:
@@ -145,13 +145,15 @@ class Stages(Section):
         description="Maximum targets per run at each stage, as a number or a percentage of the eligible targets."
     )
     widen_after: int = Field(
-        default=5, ge=1, description="Consecutive passes needed to advance a stage. A failure goes back one stage."
+        default=5,
+        ge=1,
+        description="Consecutive passing runs needed to advance one stage. A failure moves the monkey back one stage.",
     )
 
     @model_validator(mode="after")
     def _check_order(self) -> Stages:
         if not self.steps:
-            raise ValueError("steps is empty: list at least one, for example [1, 5%, 34%]")
+            raise ValueError("steps is empty: list at least one step, for example [1, 5%, 34%]")
         for percent in (False, True):
             numbers = [step.number for step in self.steps if step.percent is percent]
             if numbers != sorted(numbers):
@@ -164,9 +166,11 @@ class Segment(Section):
 
     WORDS: ClassVar[tuple[str, ...]] = ("namespaces", "zones", "version", "percent")
     namespaces: KubernetesPatterns = Field(default=(), description="Namespaces. Kubernetes only.")
-    zones: Patterns = Field(default=(), description="Zones. Not for toxiproxy.")
+    zones: Patterns = Field(default=(), description="Zones. Not supported on toxiproxy.")
     version: str = Field(
-        default="", pattern=r"^([^=\s]+=\S+)?$", description="A label or AWS tag, and a pattern for its value."
+        default="",
+        pattern=r"^([^=\s]+=\S+)?$",
+        description="A label or AWS tag and a pattern for its value, as `KEY=PATTERN`.",
     )
     percent: Percent = Field(
         default=0, description="Percentage of groups to include. The same groups are selected in every run."
@@ -213,7 +217,7 @@ HINTS = {
         "toxiproxy": ("annotations are supported only on kubernetes", "select proxies with names"),
     },
     "namespace_labels": {
-        "aws": ("namespace_labels are supported only on kubernetes", "on aws, use regions or labels, which match tags"),
+        "aws": ("namespace_labels are supported only on kubernetes", "on aws, use regions, or labels (to match tags)"),
         "toxiproxy": ("namespace_labels are supported only on kubernetes", "select proxies with names or endpoints"),
     },
     "owners": {
@@ -285,16 +289,16 @@ class Select(Section):
     min_age: Duration = Field(
         default=timedelta(0),
         le=timedelta(days=MAX_DAYS),
-        description="Minimum age of a target for this monkey. Not for toxiproxy.",
+        description="Minimum age of a target for this monkey. Not supported on toxiproxy.",
     )
     nodes: Annotated[KubernetesPatterns, Some] = Field(
-        default=(), description="Nodes, or the nodes that pods run on. Kubernetes only."
+        default=(), description="Names of nodes. For pods, matches the node that they run on. Kubernetes only."
     )
-    zones: Annotated[Patterns, Some] = Field(default=(), description="Zones. Not for toxiproxy.")
+    zones: Annotated[Patterns, Some] = Field(default=(), description="Zones. Not supported on toxiproxy.")
 
     @property
     def scopes(self) -> Names:
-        """Return the patterns for namespaces, regions or endpoints, whichever the platform has."""
+        """Return the patterns for namespaces, regions or endpoints, depending on the platform."""
         return self.namespaces or self.regions or self.endpoints or ("*",)
 
     @property
@@ -324,7 +328,7 @@ class Select(Section):
 
 
 def _check_labels(query: str, on: str) -> None:
-    """Raise an error if the label query is invalid. On AWS it matches tags, whose keys allow more characters."""
+    """Raise an error if the label query is invalid. AWS tag keys allow more characters than label keys."""
     if on == "kubernetes":
         compile_query(query)
         return

@@ -76,7 +76,7 @@ class Observe(Listener):
         default=timedelta(minutes=5),
         ge=timedelta(0),
         le=timedelta(days=1),
-        description="Interval for logging the ledger's latest hash, if it changed. `0s` disables this.",
+        description="How often to log the ledger's latest hash, if it has changed. `0s` disables this.",
     )
     policy_reports: bool = Field(
         default=False,
@@ -91,7 +91,7 @@ def _by_todays_name(value: object) -> object:
 class NoticeSection(Section):
     """One notifier, and the events that it sends."""
 
-    use: str = Field(description="Name of the notifier, as `simian plugins` lists it.")
+    use: str = Field(description="Name of the notifier, as listed by `simian plugins`.")
     on: tuple[Annotated[Phase, BeforeValidator(_by_todays_name)], ...] = Field(
         default=(Phase.STUCK, Phase.HALTED, Phase.JUDGED, Phase.PENDING),
         description="Events to send. `judged` (the result of a run) is sent only for failures.",
@@ -114,7 +114,7 @@ class NoticeSection(Section):
     @classmethod
     def _require_phases(cls, value: tuple[Phase, ...]) -> tuple[Phase, ...]:
         if not value:
-            raise ValueError("no events would be sent: list at least one, for example [stuck, halted]")
+            raise ValueError("no events would be sent: list at least one event, for example [stuck, halted]")
         return value
 
     @model_validator(mode="after")
@@ -127,7 +127,7 @@ def listen_address(listen: str) -> tuple[str, int]:
     """Split ``127.0.0.1:9105``, ``[::1]:9105`` or ``localhost:9105`` into IP address and port.
 
     Raises:
-        ValueError: the address has another format.
+        ValueError: the address is not in one of these formats.
     """
     host, colon, port = listen.rpartition(":")
     host = "127.0.0.1" if host == "localhost" else host.removeprefix("[").removesuffix("]")

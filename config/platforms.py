@@ -34,7 +34,7 @@ class ProxyPods(Section):
 
     sidecar: str = Field(
         default="",
-        description="The Simian Army image, with a tag or digest. Required unless the chart sets it.",
+        description="The Simian Army image, with a tag or digest. Required unless the Helm chart sets it.",
     )
     toxiproxy: str = Field(default=TOXIPROXY, min_length=1, description="The toxiproxy image, with a tag or digest.")
     pull_secrets: Names = Field(
@@ -75,7 +75,7 @@ class Kubernetes(Section):
 
     context: str = Field(default="", description="A kubeconfig context, or `in-cluster`. Required unless `embedded`.")
     embedded: bool = Field(
-        default=False, description="Use the built-in API server, which exists only while the command runs."
+        default=False, description="Use the built-in Kubernetes API server, which exists only while the command runs."
     )
     cluster_uid: str = Field(
         default="",
@@ -97,7 +97,7 @@ class Kubernetes(Section):
     )
     search_configmaps: bool = Field(
         default=False,
-        description="To find the Services that a workload calls, also search its ConfigMaps for their names.",
+        description="Also search a workload's ConfigMaps for the names of the Services that the workload calls.",
     )
     labels: Mapping[str, str] = Field(
         default={},
@@ -107,7 +107,7 @@ class Kubernetes(Section):
     annotations: Mapping[str, str] = Field(
         default={}, description="Annotations for every object that the agent or a fault creates."
     )
-    proxy_pods: ProxyPods = optional_section("The pods that `service-latency` and `dependency-latency` run.")
+    proxy_pods: ProxyPods = optional_section("The pods created by `service-latency` and `dependency-latency`.")
 
     @field_validator("server")
     @classmethod
@@ -141,7 +141,7 @@ class Kubernetes(Section):
                 "cluster"
             )
         if self.embedded and self.server:
-            problem = "server cannot be set with embedded: true, because that cluster gets a new port at every start"
+            problem = "server cannot be set with embedded: true, because that cluster's port changes on every start"
             raise LocatedError([("server", problem, "remove server")])
         return self
 
@@ -152,7 +152,7 @@ class Aws(Section):
     regions: Names = Field(default=(), description="Regions to search for targets. Required unless `embedded`.")
     accounts: Names = Field(
         default=(),
-        description="Allowed account IDs, 12 digits in quotes. Required unless this is a dry run.",
+        description="Allowed account IDs, each 12 digits in quotes. Required unless this is a dry run.",
     )
     role: str = Field(
         default="", description="Role to assume: `arn:aws:iam::{account}:role/NAME`. Required for several accounts."
@@ -171,7 +171,7 @@ class Aws(Section):
         default="simian-army/group",
         min_length=1,
         max_length=128,
-        description="Tag that groups instances outside Auto Scaling groups.",
+        description="Tag used to group instances that are not in an Auto Scaling group.",
     )
     page_size: int = Field(default=200, ge=5, le=1000, description="Page size of list requests.")
     connect_timeout: Duration = Field(default=timedelta(seconds=3), description="Connection timeout.")
@@ -208,14 +208,14 @@ class Aws(Section):
             return value
         if not found:
             raise ValueError(
-                f"{value!r} is not a role ARN: use arn:aws:iam::{{account}}:role/NAME, including the braces"
+                f"{value!r} is not a role ARN: use arn:aws:iam::{{account}}:role/NAME, and leave {{account}} unchanged"
             )
         others = {*info.data.get("accounts", ())} - {found[1]}
         if found[1] != "{account}" and others:
             # EventBridge Scheduler accepts only roles of its own account
             raise ValueError(
                 f"this role is in account {found[1]}, but accounts lists {' and '.join(sorted(others))}: replace the "
-                f"account ID with {{account}}, and create the role in each account"
+                f"account ID with the placeholder {{account}}, and create the role in each account"
             )
         return value
 
@@ -231,7 +231,7 @@ class Aws(Section):
                 "unchanged"
             )
         if len(self.accounts) > 1 and "{account}" not in self.role:
-            raise ValueError("multiple accounts require a role to assume in each: arn:aws:iam::{account}:role/NAME")
+            raise ValueError("multiple accounts require a role to assume in each: use arn:aws:iam::{account}:role/NAME")
         return self
 
 
@@ -260,7 +260,7 @@ class Toxiproxy(Section):
 
 
 class Platforms(Section):
-    """The platforms. At least one is required."""
+    """The platforms on which faults are injected. At least one is required."""
 
     kubernetes: Kubernetes | None = Field(default=None, description="A Kubernetes cluster.")
     aws: Aws | None = Field(default=None, description="AWS accounts.")
@@ -274,7 +274,7 @@ class Platforms(Section):
 
     @property
     def cluster_uid(self) -> str:
-        """The uid of the configured Kubernetes cluster; empty if there is none, or if it is embedded."""
+        """Return the Kubernetes cluster's UID, or an empty string if no cluster is configured or it is embedded."""
         return self.kubernetes.cluster_uid if self.kubernetes and not self.kubernetes.embedded else ""
 
     @property
@@ -349,7 +349,7 @@ def _normalize_url(url: str) -> str:
     parts = split_url(url)
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.path not in ("", "/") or parts.query:
         raise ValueError(
-            f"{quoted(url)} is not a valid server URL: use only scheme, host and port, for example "
+            f"{quoted(url)} is not a valid server URL: use only the scheme, host and port, for example "
             "http://127.0.0.1:8474"
         )
     return f"{parts.scheme}://{parts.netloc}".lower()

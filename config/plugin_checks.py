@@ -32,7 +32,7 @@ def check_use(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") 
     If the plug-in is a monkey, return the instance that was created for the check. Otherwise return None.
 
     Raises:
-        LocatedError: the plug-in's configuration is invalid. It lists every error.
+        LocatedError: the plug-in's configuration is invalid. The exception lists every error.
     """
     plugin = installed(kind).get(name)
     if plugin is None:
@@ -66,8 +66,8 @@ def _located(problems: Sequence[Problem]) -> LocatedError:
 def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") -> tuple[Any, Sequence[Problem]]:
     """Create the plug-in with these arguments, and return it (or None) along with any problems.
 
-    A guard is not created here; only its parameter names are checked. A guard that later fails to load denies every
-    fault, whereas rejecting the configuration would also prevent reverts.
+    A guard is not created here; only its parameter names are checked. If the guard later fails to load, it denies
+    every fault. That is safer than rejecting the configuration, which would also prevent reverts.
     """
     problems = _wrong_names(plugin, arguments)
     if problems or plugin.kind == "guard" or plugin.make is None:
@@ -123,7 +123,7 @@ def configured_faults(settings: Settings, platform: str) -> tuple[object, ...]:
 
 
 def fault_names(entry: MonkeyEntry) -> tuple[str, ...]:
-    """Return the faults that a configured monkey may propose; none if its plug-in cannot be loaded."""
+    """Return the faults that a configured monkey may propose, or an empty tuple if its plug-in cannot be loaded."""
     plugin = installed("monkey").get(entry.use)
     return monkey_of(entry).needs.faults if plugin and plugin.make else ()
 
@@ -139,7 +139,7 @@ def monkey_of(entry: MonkeyEntry) -> Monkey:
 
 
 def markable_kinds(settings: Settings, platform: str) -> tuple[str, ...]:
-    """Return the kinds of object that the configured faults may leave a mark (a signed annotation or tag) on."""
+    """Return the kinds of object on which the configured faults may leave a mark (a signed annotation or tag)."""
     declared = [FaultOptions.of(fault) for fault in configured_faults(settings, platform)]
     return tuple(sorted({kind for options in declared if options.reversible for kind in options.marked_kinds}))
 
@@ -182,12 +182,12 @@ def _refused_by_fault(monkey: Monkey) -> Iterator[Problem]:
 
 
 def _first_named(text: str, arguments: Mapping[str, Any]) -> str:
-    """Return the argument that a message is about: the first one mentioned in its first clause."""
+    """Return the argument that a message is about: the first one named in the message's first clause."""
     return next((word for word in text.partition(",")[0].split() if word in arguments), "")
 
 
 def _wrong_params(arguments: Mapping[str, Any]) -> Iterator[Problem]:
-    """Yield a problem for each fault parameter with an invalid name or value, since the fault could never run."""
+    """Yield a problem for each fault parameter whose invalid name or value would keep the fault from running."""
     faults = [(f"faults[{number}].", entry) for number, entry in enumerate(_listed_faults(arguments))]
     for prefix, entry in [("", arguments), *faults]:
         name, params = str(entry.get("fault")), entry.get("params")

@@ -102,7 +102,7 @@ def _check_headers(value: Mapping[str, SecretStr]) -> Mapping[str, SecretStr]:
             raise ValueError(f"the client sets {name} automatically: remove it")
         if not 0 < len(text) <= MAX_HEADER or not text.isascii() or not text.isprintable():
             limit = f"1 to {MAX_HEADER} ASCII characters on one line"
-            raise ValueError(f"the value of {name} must be {limit} (it is not shown)")
+            raise ValueError(f"the value of {name} must be {limit} (the value is not shown)")
     if len({name.lower() for name in value}) < len(value):
         raise ValueError("a header is listed twice (header names are case-insensitive)")
     return value
@@ -137,7 +137,7 @@ S = TypeVar("S", bound="ProbeSection")
 
 
 class ProbeSection(Section):
-    """One probe: exactly one of prometheus, alertmanager, cloudwatch, http and node_pressure, with its keys."""
+    """One probe. Set exactly one of prometheus, alertmanager, cloudwatch, http and node_pressure, plus its options."""
 
     KEYS: ClassVar[Mapping[str, frozenset[str]]] = KEYS
     FOR_ALL: ClassVar[frozenset[str]] = frozenset({"timeout", "monkeys", "held"})
@@ -163,14 +163,14 @@ class ProbeSection(Section):
     regions: Annotated[Regions, Some] = Field(
         default=("*",), description="The alarms' regions, as `REGION` or `ACCOUNT/REGION`."
     )
-    insufficient_data: bool = Field(default=False, description="An alarm without enough data counts as healthy.")
+    insufficient_data: bool = Field(default=False, description="Treat an alarm with insufficient data as healthy.")
     http: Url | None = Field(default=None, shown=shown, description="URL that must respond.")
     status: Annotated[tuple[Status, ...], BeforeValidator(to_list)] = Field(
         default=(200,), description="Healthy status code, or a list of them."
     )
     contains: str = Field(default="", description="Text that the response must contain.")
     node_pressure: bool = Field(
-        default=False, description="The target's node must be ready, without memory, disk or PID pressure."
+        default=False, description="Require the target's node to be ready and free of memory, disk and PID pressure."
     )
     bearer: Token = Field(default=SecretStr(""), description="Bearer token for the server.")
     headers: Headers = Field(
@@ -182,8 +182,8 @@ class ProbeSection(Section):
         default="",
         pattern=r"^([a-z]{2,}(-[a-z0-9]+)+)?$",
         description=(
-            "AWS region for SigV4 signing, for Amazon Managed Service for Prometheus. Uses "
-            "`platforms.aws.profile`, or the environment's credentials."
+            "AWS region for signing requests to Amazon Managed Service for Prometheus with SigV4. Credentials come "
+            "from `platforms.aws.profile` or the environment."
         ),
     )
     ca: str = Field(
@@ -259,7 +259,7 @@ class ProbeSection(Section):
 
 
 def keyed(key: str, sections: Sequence[S]) -> dict[str, S]:
-    """Return a list's probes, indexed by their key path, such as ``safety.probes[0]``."""
+    """Index a list of probes by key path, such as ``safety.probes[0]``."""
     return {f"{key}[{number}]": section for number, section in enumerate(sections)}
 
 

@@ -49,7 +49,7 @@ def read_section(kind: type[S], values: object, vet: Vet = allow_any_plugin) -> 
     """Build a section from a file's values. ``vet`` validates its plug-ins.
 
     Raises:
-        LocatedError: the values are invalid. It lists every error.
+        LocatedError: the values are invalid. The exception lists every error.
     """
     for check in checks_of(kind, "", before=True):
         values = check(kind, values)
@@ -106,7 +106,7 @@ def _unknown_keys(values: Mapping[str, Any], fields: Collection[FieldInfo]) -> d
 
 
 def _meant(key: str, fields: Collection[FieldInfo]) -> tuple[str, str]:
-    """Suggest a fix for an unknown key: the section it belongs in if it is wrongly indented, or a similar key."""
+    """Suggest a fix for an unknown key: either a similar key or, if the indentation is wrong, the right section."""
     names = [field.alias for field in fields]
     for field in fields:
         for section in _sections_in(field.annotation):
@@ -163,7 +163,7 @@ def _read_as(kind: Any, value: Any, vet: Vet) -> Any:
     if isinstance(kind, type) and issubclass(kind, Enum):
         return _choose({word.value: word for word in kind}, value)
     if kind is not Any and not isinstance(value, get_origin(kind) or kind):
-        raise TypeError(f"a key of the type {kind} needs a BeforeValidator that reads it")
+        raise TypeError(f"a key of type {kind} needs a BeforeValidator to parse it")
     return value
 
 
@@ -182,7 +182,7 @@ def _read_annotated(parts: Sequence[Any], value: Any, vet: Vet) -> Any:
 
 
 def _read_optional(parts: Sequence[Any], value: Any, vet: Vet) -> Any:
-    """Return None, or the value converted to the non-None type. Wider unions are converted by a BeforeValidator."""
+    """Convert a value for a key of type ``X | None``. Unions with more members need a BeforeValidator."""
     kinds = [part for part in parts if part is not NoneType]
     return value if value is None or len(kinds) > 1 else _read_as(kinds[0], value, vet)
 

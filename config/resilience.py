@@ -17,7 +17,7 @@ _SECOND = timedelta(seconds=1)
 
 
 class ResilienceSection(Section):
-    """Settings for testing workloads on an extra pod that gets no traffic."""
+    """Settings for testing workloads on an extra pod that receives no real traffic."""
 
     image: str = Field(
         default=_DEFAULT.image,
@@ -29,13 +29,13 @@ class ResilienceSection(Section):
         default=timedelta(minutes=20),
         ge=timedelta(minutes=1),
         le=timedelta(hours=4),
-        description="Time limit for all tests of one workload. Kubernetes then stops the test pod.",
+        description="Total time limit for one workload's tests, after which Kubernetes stops the test pod.",
     )
     drain: Duration = Field(
         default=_DEFAULT.drain,
         ge=_SECOND,
         le=timedelta(seconds=50),
-        description="How long a pod must keep serving after its deletion.",
+        description="How long a pod must keep serving requests after it is deleted.",
     )
     hang: Duration = Field(
         default=_DEFAULT.hang,

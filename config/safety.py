@@ -48,7 +48,7 @@ def _check_faults(info: ValidationInfo, key: str, faults: Names) -> None:
 def _check_text(value: object) -> object:
     if not isinstance(value, str):
         shown = str(value).lower() if isinstance(value, bool) else value
-        raise ValueError(f'the value must be text: put it in quotes, "{shown}"')
+        raise ValueError(f'the value must be text: put it in quotes, as in "{shown}"')
     return value
 
 
@@ -143,7 +143,7 @@ class Spare(Section):
 
 
 class Quorum(Section):
-    """The conditions under which a fault may stop a pod or instance, so that enough of its group stays healthy."""
+    """Conditions that keep enough of a group healthy when a fault stops one of its pods or instances."""
 
     keep: Keep = Field(
         default=Amount(1),
@@ -151,9 +151,9 @@ class Quorum(Section):
     )
     spare_lone: bool = Field(default=True, description="Protect groups with a single member.")
     whole: bool = Field(default=True, description="Protect groups with a missing member or a rollout in progress.")
-    pdb: bool = Field(default=True, description="Respect PodDisruptionBudgets, for deletions too.")
-    hpa: bool = Field(default=True, description="Keep the `minReplicas` of HorizontalPodAutoscalers ready.")
-    min_size: bool = Field(default=True, description="Keep the MinSize of Auto Scaling Groups in service.")
+    pdb: bool = Field(default=True, description="Respect PodDisruptionBudgets, even when deleting pods.")
+    hpa: bool = Field(default=True, description="Keep at least a HorizontalPodAutoscaler's `minReplicas` pods ready.")
+    min_size: bool = Field(default=True, description="Keep MinSize instances in service in each Auto Scaling Group.")
     spare: Spare = optional_section("Members that are never stopped.")
 
     @property
@@ -163,7 +163,7 @@ class Quorum(Section):
 
 
 class GuardPlugin(Section):
-    """A guard from a plug-in."""
+    """A safety guard provided by a plug-in."""
 
     use: str = Field(description="Name of the installed guard.")
     with_: Mapping[str, Any] = Field(default={}, alias="with", description="Parameters of the guard.")
@@ -203,7 +203,7 @@ class Safety(Section):
 
     opt_in: OptIn = optional_section("Other tools' labels and annotations that count as opt-in.")
     blackouts: tuple[BlackoutSection, ...] = Field(
-        default=(), description="Windows in which no fault starts and active faults are reverted."
+        default=(), description="Windows in which no new fault starts and any active fault is reverted."
     )
     budget: FleetBudget = optional_section("Fleet-wide fault limits.")
     min_age: Duration = Field(default=timedelta(0), description="Minimum age of a target.")

@@ -62,13 +62,13 @@ def _parse_cron(value: object) -> object:
 
 
 class Schedule(Section):
-    """When a monkey runs: exactly one of every, cron, mtbf, after and manual."""
+    """When a monkey runs. Set exactly one of every, cron, mtbf, after and manual."""
 
     every: Duration | None = Field(
-        default=None, description="Interval, counted from local midnight. Intervals over a day must be whole days."
+        default=None, description="Interval, counted from local midnight. Intervals over 1d must be whole days."
     )
     cron: Annotated[Cron, BeforeValidator(_parse_cron)] | None = Field(
-        default=None, description="Cron expression with five fields. Weekdays are written by name."
+        default=None, description="Cron expression with five fields. Use names for weekdays, not numbers."
     )
     mtbf: Duration | None = Field(
         default=None, description="Mean time between runs, in working days. At least 1d; needs `between`."
@@ -87,7 +87,7 @@ class Schedule(Section):
         ),
     )
     between: Window | None = Field(default=None, description="Daily window for runs.")
-    jitter: Duration = Field(default=timedelta(0), description="Shift each run at random by up to this much.")
+    jitter: Duration = Field(default=timedelta(0), description="Delay each run by a random time, up to this limit.")
 
     @model_validator(mode="before")
     @classmethod
@@ -110,14 +110,14 @@ class Schedule(Section):
         if self.every is not None and self.every < timedelta(seconds=1):
             raise ValueError("every must be at least 1s")
         if self.every is not None and self.every > timedelta(days=1) and self.every % timedelta(days=1):
-            raise ValueError("every must be whole days if it is longer than a day")
+            raise ValueError("every must be a whole number of days if it is longer than a day")
         if self.mtbf is not None and self.mtbf < timedelta(days=1):
             raise ValueError("mtbf must be at least 1d; to run more often, use every")
         if self.mtbf is not None and (self.between is None or self.between.over_midnight):
             raise ValueError('mtbf requires a window that does not cross midnight, for example between: "09:00-16:00"')
         if self.mtbf is None and not self._ever_runs():
             why = (
-                "every is counted from midnight, and no run falls within the `between` window"
+                "`every` is counted from midnight, and no run falls within the `between` window"
                 if self.every
                 else "the date does not exist, or the time is outside the `between` window"
             )
@@ -157,7 +157,7 @@ class MonkeyEntry(Section):
     on: Literal["kubernetes", "aws", "toxiproxy"] = Field(
         examples=["kubernetes"], description="Platform of the monkey's targets."
     )
-    select: Select = optional_section("Targets to consider. Defaults to all on the platform.")
+    select: Select = optional_section("Targets to consider. Defaults to all targets on the platform.")
     schedule: Schedule = Field(examples=["{every: 2h}"], description="When the monkey runs.")
     hold: Duration = Field(
         default=timedelta(minutes=5),
@@ -165,7 +165,7 @@ class MonkeyEntry(Section):
         le=LONGEST_HOLD,
         description="How long a fault lasts before it is reverted.",
     )
-    dry_run: bool = Field(default=False, description="Dry run for this monkey alone.")
+    dry_run: bool = Field(default=False, description="Enable dry-run mode for this monkey only.")
     budget: MonkeyBudget = optional_section("Limits for this monkey, in addition to `safety.budget`.")
     stages: Stages | None = Field(default=None, description="Start with a few targets, and select more as runs pass.")
     segment: Segment | None = Field(default=None, description="Restrict this monkey to a subset of the targets.")
@@ -193,13 +193,14 @@ class MonkeyEntry(Section):
         default=False,
         description=(
             "Send requests to the Service of each affected workload, and fail the run if they fail. The annotation "
-            "`simian-army/request` sets the path; without it, only connections are opened. Kubernetes only."
+            "`simian-army/request` sets the path; without it, connections are opened but no request is sent. "
+            "Kubernetes only."
         ),
     )
     judge: JudgeSection | None = Field(
         default=None,
         description=(
-            "Compare the metrics of affected members with the rest of their group, "
+            "Compare the metrics of affected members with those of the rest of their group, "
             "and end the fault if the affected members perform worse."
         ),
     )
@@ -227,7 +228,7 @@ class MonkeyEntry(Section):
         if self.use == RESILIENCE:
             unused = sorted({"hold", "steady_state", "traffic", "judge", "stages", "announce"} & self.model_fields_set)
             wrong += [
-                (key, "does not apply to a test pod", "remove it; the section `resilience` has the settings")
+                (key, "does not apply to a test pod", "remove it; configure tests in the `resilience` section")
                 for key in unused
             ]
         if self.traffic and self.on != "kubernetes":
@@ -294,7 +295,7 @@ class Settings(Section):
     )
     dry_run: bool = Field(
         default=True,
-        description="Select targets, check and log, but change nothing. `false` injects faults.",
+        description="If `true`, select targets, run checks and log, but change nothing. If `false`, inject faults.",
     )
     timezone: Zone = Field(default="UTC", description="IANA time zone of schedules, blackouts and working days.")
     ledger: SecretStr = Field(
@@ -313,7 +314,7 @@ class Settings(Section):
     safety: Safety = optional_section("Guard settings.")
     calendars: Mapping[str, tuple[BlackoutSection, ...]] = Field(
         default={},
-        description="Named blackout windows, for `safety.blackouts` and the label `simian-army/calendar`.",
+        description="Named blackout windows, referenced by `safety.blackouts` and the label `simian-army/calendar`.",
     )
     halt: HaltSection = optional_section("Halt sources other than `simian halt`.")
     leader: LeaderSection = optional_section("Leader election.")
@@ -331,7 +332,7 @@ class Settings(Section):
     )
 
     def is_dry_run(self, monkey: str) -> bool:
-        """Return whether this monkey runs in dry-run mode, because of the fleet's setting or its own."""
+        """Return whether this monkey runs in dry-run mode, because ``dry_run`` is set for the fleet or the monkey."""
         return self.dry_run or any(entry.dry_run for entry in self.monkeys if entry.name == monkey)
 
     def probes(self) -> dict[str, ProbeSection]:
@@ -408,7 +409,7 @@ class Settings(Section):
             raise LocatedError([("immune", "there is no steady state to watch after a rollout", hint)])
         if immune.after_fault and not has_steady_state:
             why = "no monkey has a steady state, so there is nothing to watch after a fault"
-            raise LocatedError([("immune.after_fault", why, "add steady_state to a monkey, or remove it")])
+            raise LocatedError([("immune.after_fault", why, "add steady_state to a monkey, or remove after_fault")])
         if self.immune.after_rollout and not self.platforms.kubernetes:
             raise LocatedError(
                 [("immune.after_rollout", "rollouts are supported only on kubernetes", "add platforms.kubernetes")]
@@ -428,8 +429,8 @@ class Settings(Section):
         needed, duration = self.leader.shortest(request), self.leader.duration
         mistakes = []
         if duration and duration.total_seconds() < needed:
-            why = f"a request may take {request:g} s, and the lease must last longer"
-            mistakes.append(("leader.duration", why, f"use {math.ceil(needed)}s or more, or remove it"))
+            why = f"a request may take {request:g} s, and the lease must last longer than that"
+            mistakes.append(("leader.duration", why, f"use {math.ceil(needed)}s or more, or remove the key"))
         if needed > LONGEST_LEASE.total_seconds():
             why = f"a request may take {request:g} s, which would require a lease longer than the limit of one minute"
             mistakes.append(("platforms", why, "set a shorter timeout for each platform"))
@@ -439,7 +440,7 @@ class Settings(Section):
                 ("halt", self.halt.namespace, "the halt ConfigMap requires"),
                 ("watchdog", self.watchdog.namespace, "the watchdog's Secrets require"),
             )
-            hint = "add platforms.kubernetes with a context, or remove it"
+            hint = "add platforms.kubernetes with a context, or remove this key"
             mistakes += [
                 (f"{section}.namespace", f"{needs} a Kubernetes cluster that is not embedded", hint)
                 for section, namespace, needs in namespaces

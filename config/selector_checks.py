@@ -36,7 +36,7 @@ def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds)
     possible = list(dict.fromkeys([kind for each in of_faults.values() for kind in each] or needs.kinds))
     unknown = [kind for kind in selected if kind not in possible]
     for kind in unknown:
-        yield f"{section.name} has no targets of the kind {kind!r}", suggest_or_list(kind, possible)
+        yield f"{section.name} has no targets of kind {kind!r}", suggest_or_list(kind, possible)
     for fault, own in of_faults.items():
         if selected and not unknown and not {*own} & {*selected}:
             yield f"{fault} would have no targets", f"add {' or '.join(own)}"

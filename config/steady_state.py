@@ -27,7 +27,7 @@ def _parse_within(value: object) -> object:
 
 
 class SteadyStateSection(ProbeSection):
-    """One steady-state probe: any kind that ``safety.probes`` accepts, or ``workload`` or ``cloudwatch_metric``."""
+    """One steady-state probe: ``workload``, ``cloudwatch_metric``, or any kind that ``safety.probes`` accepts."""
 
     KEYS: ClassVar[Mapping[str, frozenset[str]]] = {
         **KEYS,
@@ -43,7 +43,7 @@ class SteadyStateSection(ProbeSection):
         description="A Deployment, StatefulSet or DaemonSet that must be ready, as `NAMESPACE/NAME`.",
     )
     ready: Annotated[Amount, BeforeValidator(_parse_ready)] = Field(
-        default=ALL, description="Pods that must be ready: `all`, a number or a percentage."
+        default=ALL, description="How many pods must be ready: `all`, a number or a percentage."
     )
     cloudwatch_metric: str = Field(
         default="",
@@ -54,19 +54,19 @@ class SteadyStateSection(ProbeSection):
     )
     dimensions: Mapping[str, str] = Field(default={}, description="All dimensions of that metric.")
     statistic: str = Field(
-        default="Average", pattern=r"^\S.*$", description="Statistic to use over each minute, such as `Sum` or `p99`."
+        default="Average", pattern=r"^\S.*$", description="Per-minute statistic to use, such as `Sum` or `p99`."
     )
     missing: float | None = Field(
         default=None,
         examples=[0],
-        description="Value to use if the metric has no data. Use `0` for errors, because CloudWatch omits zero counts.",
+        description="Value to use if the metric has no data. Use `0` for an error count, since CloudWatch omits zeros.",
     )
     within: Annotated[Duration | None, BeforeValidator(_parse_within)] = Field(
         default=None,
         gt=timedelta(0),
         description=(
             "For `http`, the maximum response time, up to 10s. For `workload`, the time allowed to become ready "
-            "after the fault; by default it must stay ready."
+            "after the fault; by default, the workload must stay ready throughout."
         ),
     )
     rate: int = Field(
@@ -74,8 +74,8 @@ class SteadyStateSection(ProbeSection):
         ge=0,
         le=100,
         description=(
-            "For `http`, requests per second during the 30 s after an injection and after a revert: 2 to 100. With "
-            "0, one request is sent every 2 s throughout."
+            "For `http`, how many requests to send per second (2 to 100) in the 30 s after each injection or revert. "
+            "With 0, one request is sent every 2 s throughout."
         ),
     )
     recovers_within: Duration | None = Field(
@@ -83,17 +83,17 @@ class SteadyStateSection(ProbeSection):
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "How long the probe may fail after an instantaneous fault is injected, "
+            "How long the probe may keep failing after an instantaneous fault is injected, "
             "or after a fault with a duration ends. With this setting, the probe never ends a fault early."
         ),
     )
     tolerated: bool = Field(
-        default=False, description="Record the probe without letting it affect the fault or the result."
+        default=False, description="If true, the probe is recorded, but it cannot end the fault or fail the run."
     )
 
     @property
     def seconds(self) -> float:
-        """Return the timeout of one check. It is long enough to measure the latency of a slow page."""
+        """Return the timeout of one check. The default is long enough to measure the latency of a slow page."""
         slowest = self.within.total_seconds() if self.http and self.within else 0.0
         slowest = 5.0 if self.cloudwatch_metric else 2 * slowest
         return super().seconds if self.timeout else max(super().seconds, min(10.0, slowest))

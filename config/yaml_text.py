@@ -1,4 +1,4 @@
-"""Read and write YAML. Parsing yields plain values with line numbers, and no tags, aliases or surprising types."""
+"""Read and write YAML. The parser returns plain JSON types with line numbers, and rejects tags and aliases."""
 
 from __future__ import annotations
 
@@ -76,9 +76,9 @@ _FIXES = (
     ("alphabetic or numeric", _QUOTED),
     ("expected ':'", _COLON),
     ("<document start>", _COLON),
-    ("mapping values", "put text that contains a colon in quotes, or add the missing colon or space on the line above"),
+    ("mapping values", "quote any text that contains a colon, or add the missing colon or space on the line above"),
     ("another document", "keep only one document: --- starts a new one"),
-    ("block end", "indent it like the lines around it"),
+    ("block end", "indent this line to match the lines around it"),
 )
 """Advice for parser errors, keyed by a substring of the parser's message."""
 
@@ -132,7 +132,7 @@ def parse(path: Path, text: str, how_to_write: str = HOW_TO_WRITE) -> tuple[Any,
 
 
 def read_keys(path: Path, how_to_write: str = HOW_TO_WRITE) -> tuple[dict[str, Any], Lines, str]:
-    """Return a file's values by key, the line of each key, and the text.
+    """Return a file's values by key, the line number of each key, and the file's text.
 
     Raises:
         ConfigError: the file cannot be read, or holds no keys.
@@ -149,7 +149,7 @@ def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
     if isinstance(error, ReaderError):
         line = text.count("\n", 0, error.position) + 1
         problem = f"invalid YAML: the file contains the control character {error.character:#x}"
-        return _error(path, line, problem, "remove it, or save the file as UTF-8")
+        return _error(path, line, problem, "remove the character, or save the file as UTF-8")
     problem = str(getattr(error, "problem", None) or error)
     mark, opened = getattr(error, "problem_mark", None), getattr(error, "context_mark", None)
     if "end of stream" in problem or "stream end" in problem:  # the opening line is more helpful than the last line
@@ -164,7 +164,7 @@ def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
 
 
 class _Reader:
-    """Collects the line of each key in a document, and any constructs that a configuration may not use."""
+    """Collects the line number of each key in a document, and any YAML constructs that are not allowed."""
 
     def __init__(self, path: Path) -> None:
         self.path, self.lines, self.mistakes, self.seen = path, Lines(), list[Mistake](), set[int]()
@@ -196,7 +196,7 @@ class _Reader:
                 self._refuse(key, where, "a key must be a plain string", "put text that begins with { or [ in quotes")
                 continue
             if not key.value.isprintable():
-                self._refuse(key, where, "a key must be a plain string", "remove its invisible character")
+                self._refuse(key, where, "a key must be a plain string", "remove the invisible character from the key")
                 continue
             key.tag = "tag:yaml.org,2002:str"
             path = f"{where}.{key.value}" if where else str(key.value)

@@ -36,11 +36,12 @@ class ChaosMonkey:
     Args:
         fault: name of the fault; `pod-evict` if neither this nor `faults` is given.
         params: parameters of the fault.
-        faults: several faults to choose from, each `{fault: NAME, weight: N, params: {...}}`; weight 1 by default. Each
-            target gets one of the faults that apply to it, chosen in proportion to the weights.
+        faults: several faults to choose from, each `{fault: NAME, weight: N, params: {...}}`; the default weight is 1.
+            Each target gets one of the faults that apply to it, chosen in proportion to the weights.
         mode: how many targets: `{fixed: N}`, `{fixed-percent: P}` or `{random-max-percent: P}` (0 to P percent) of the
             eligible ones, rounded down, `all`, or `one-per-group`.
-        labels: `kube-monkey`: take the frequency and the number of pods from each workload's kube-monkey labels.
+        labels: set to `kube-monkey` to take the frequency and the number of pods from each workload's kube-monkey
+            labels.
 
     Raises:
         ValueError: a parameter is invalid; the message gives its name, its value and the allowed values.
@@ -62,7 +63,7 @@ class ChaosMonkey:
         if labels not in ("", KUBE_MONKEY):
             raise ValueError(f"labels: {labels!r} is not supported; the only value is {KUBE_MONKEY}")
         if labels and mode != DEFAULT_MODE:
-            raise ValueError(f"labels: cannot be combined with mode, because the labels of {KUBE_MONKEY} set the mode")
+            raise ValueError(f"labels: cannot be combined with mode, because the {KUBE_MONKEY} labels set the mode")
         if faults is None:
             name = parse_fault_name("fault", DEFAULT_FAULT if fault is None else fault)
             self._faults: tuple[WeightedFault, ...] = (

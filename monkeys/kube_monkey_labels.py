@@ -33,7 +33,7 @@ class LabelValue(Value):
 
 
 class LabelledPace(Value):
-    """A group's kube-monkey settings: one fault every ``mean_days`` working days, and how many pods it affects."""
+    """A group's kube-monkey settings: the mean number of working days between faults, and the pods per fault."""
 
     mean_days: float
     kill_mode: str
@@ -118,5 +118,5 @@ def _parse_kill_mode(mode: LabelValue | None, value: LabelValue | None) -> tuple
     if value is None:
         return f"no label {VALUE}, which {MODE}={mode.value} requires: set it to a whole number from 1 to {highest}"
     if not _NUMBER.fullmatch(value.value) or int(value.value) > highest:
-        return f"{VALUE}={value.value} on {value.place} is not a whole number from 1 to {highest} ({mode.value})"
+        return f"{VALUE}={value.value} on {value.place} is not a whole number from 1 to {highest} (mode {mode.value})"
     return mode.value, int(value.value)

@@ -15,7 +15,8 @@ from simian_army.monkeys.random_draw import shuffled
 class ResilienceMonkey:
     """Test how each opted-in workload starts, stops and handles failing dependencies.
 
-    Each run starts as many tests as ``resilience.concurrent`` allows: new revisions first, then the oldest results.
+    Each run starts as many tests as ``resilience.concurrent`` allows: new revisions first, then the least recently
+    tested workloads.
 
     Args:
         only: the tests to run: `startup`, `shutdown` or `dependency`; all by default.

@@ -43,7 +43,7 @@ def parse_fault_name(key: str, value: object) -> str:
         ValueError: the value is not a non-empty string.
     """
     if not isinstance(value, str) or not value:
-        raise ValueError(f"{key}: {value!r} is not the name of a fault kind, such as pod-evict")
+        raise ValueError(f"{key}: {value!r} is not the name of a fault kind; use a name such as pod-evict")
     return value
 
 

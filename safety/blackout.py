@@ -78,7 +78,7 @@ class BlackoutGuard(Value):
             )
             end, until = self._end(now, windows)
             reason = f"{local} is in the blackout {listed}, until {until}"
-            text = f"wait until {until}" if end else "change the blackout, which has no known end"
+            text = f"wait until {until}" if end else "the blackout has no known end: shorten or remove it"
             fix = Fix("wait", text, "safety.blackouts", until=end)
             keys = (f"calendars.{w.name}" if isinstance(w, NamedCalendar) else "safety.blackouts" for w in blackouts)
             key = ", ".join(dict.fromkeys(keys))

@@ -1,4 +1,4 @@
-"""The ``blast-radius`` guard: everything that a fault harms must have opted in, not just its target."""
+"""The ``blast-radius`` guard: the target and everything else that a fault harms must have opted in."""
 
 from __future__ import annotations
 
@@ -75,8 +75,8 @@ class BlastRadiusGuard(Value):
 def _fix_for(target: Target, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
     """Return the fix for the affected targets that did not opt in.
 
-    The fix is to add a label if the targets all belong to one workload in the target's scope, such as the pods behind a
-    Service. Otherwise the fix is to ask their owners.
+    If they all belong to one workload in the same scope as ``target`` (for example, the pods behind a Service), the fix
+    is to add a label. Otherwise the fix is to ask their owners.
     """
     fixes = {verdict.fix for _, verdict in refusals}
     workloads = {(other.scope, other.group) for other, _ in refusals}

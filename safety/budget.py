@@ -43,9 +43,9 @@ class BudgetGuard(Value):
 
     Args:
         fleet: the limits on the faults of all monkeys together.
-        monkeys: the limits for individual monkeys, by name. A fault must fit both budgets.
+        monkeys: the limits for individual monkeys, by name. A fault must be within both budgets.
         tests: the limit on concurrent resilience tests. No other limit applies to them or counts them.
-        week: the working days, for cooldowns that are measured in them.
+        week: the working week, for cooldowns that are measured in working days.
 
     A target without a group is counted together with its peers and all other ungrouped targets in the same scope. Nodes
     are always counted together.
@@ -72,7 +72,7 @@ class BudgetGuard(Value):
         return Verdict(self.name, not full, reason, final=any(count.final for count in full), fix=fix, key=keys)
 
     def looks_back_to(self, now: datetime) -> datetime:
-        """Return the earliest time from which any limit counts faults."""
+        """Return the start of the longest period over which any limit counts faults."""
         budgets = (self.fleet, *self.monkeys.values())
         return min((start for limits in budgets for start in limits.since(now, self.week)), default=now)
 
@@ -116,7 +116,7 @@ class Limits(Value):
     Args:
         concurrent: faults active at the same time.
         per_hour: faults started in the last hour.
-        per_day: faults started in the last 24 hours, or in a longer period, such as one in 3 days.
+        per_day: faults started in the last 24 hours, or in a longer period for rates such as one every 3 days.
         per_group: faults active at the same time in one group.
         per_namespace: faults active at the same time in one namespace.
         per_node: faults active at the same time on one node.
@@ -125,8 +125,8 @@ class Limits(Value):
         max_percent: the percentage of a group's members, rounded down, that may have an active fault, including the new
             one. It also applies to other groups whose members the fault stops, such as the pods on a node, but each of
             those groups may always lose one member.
-        max_percent_namespace: the same for a namespace, whose members are the targets of that kind that the monkey
-            finds in it.
+        max_percent_namespace: like ``max_percent``, but for a namespace. Its members are all the targets of the same
+            kind that the monkey finds in the namespace.
         cooldown: the minimum time since the last fault in the group started.
     """
 
@@ -266,7 +266,7 @@ class BudgetCounter(Value):
         if places is None:
             fix = f"remove {name}"
             if target.platform == "kubernetes" and kind in LABELS:
-                fix = f"label its node {LABELS[kind]} and allow the agent to list nodes, or {fix}"
+                fix = f"add the label {LABELS[kind]} to its node and allow the agent to list nodes, or {fix}"
             return self._result(name, f"the {kind} of {target} is unknown", room=False, fix=fix)
         if not places:
             return self._not_applicable(name, kind)
@@ -339,7 +339,7 @@ class BudgetCounter(Value):
         return Fix("other", f"at least {needed} {plural(self._kind)} are required")
 
     def _count_stopped_members(self, percent: int) -> Iterator[Count]:
-        """Check ``max_percent`` for each group that the fault affects indirectly, such as through its pods' node."""
+        """Check ``max_percent`` for each indirectly affected group, such as a workload with pods on a drained node."""
         groups = _stopped_groups(self.scene)
         if not groups or percent == 100:
             return
@@ -352,8 +352,8 @@ class BudgetCounter(Value):
     def _refuse(self, group: str, members: Mapping[str, Target], percent: int) -> Iterator[Refusal]:
         """Yield a refusal if stopping ``members`` (keyed by ID) would exceed ``max_percent`` for their group.
 
-        Each group may always lose one member, unless the limit is 0%. Otherwise a node that runs a pod of a two-replica
-        workload could never be drained.
+        Each group may always lose one member, unless the limit is 0%. Without this exception, a node that runs a pod of
+        a two-replica workload could never be drained.
         """
         scene, health = self.scene, (self.scene.group_health or {}).get(group)
         size = None if health is None or health.whole is None else health.wanted
@@ -371,10 +371,8 @@ class BudgetCounter(Value):
             yield Refusal(f"this fault stops {stopped} {noun} of {group}, whose size is unknown", fix)
         else:
             open_faults = f", {_others(others)} active there" if others else ""
-            reason = (
-                f"this fault stops {stopped} of {size} {noun} of {group}{open_faults}, and {percent} % allows {most}"
-            )
-            yield Refusal(reason, fix)
+            stops = f"this fault stops {stopped} of {size} {noun} of {group}"
+            yield Refusal(f"{stops}{open_faults}, and the limit of {percent} % allows only {most}", fix)
 
     def _count_namespace_share(self, percent: int) -> Count:
         target, name = self.scene.fault.target, "max_percent_namespace"

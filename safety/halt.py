@@ -30,12 +30,11 @@ class HaltGuard(Value):
         if halt is None:
             return NOT_HALTED
         if halt.doubt:  # a halt source is unreadable; ``ends`` is the command that lifts any halt set there
-            fix = Fix(
-                "other", f"make the halt source readable, or lift any halt set there if it is not needed: {halt.ends}"
-            )
+            lift = f"if it holds a halt that is no longer needed, lift that halt with {halt.ends}"
+            fix = Fix("other", f"make the halt source readable or, {lift}")
             code, reason = Code.HALT_UNKNOWN, halt.reason
         else:
-            fix = Fix("other", f"when the reason for the halt is resolved, {halt.ends}")
+            fix = Fix("other", f"once the problem that led to the halt is resolved, {halt.ends}")
             place = f" in {halt.scope}" if halt.scope else ""
             code, reason = Code.HALTED, f"halted{place} by {halt.author} at {halt.at:%Y-%m-%d %H:%M} UTC: {halt.reason}"
         return Verdict(

@@ -32,7 +32,7 @@ class IdentityGuard(Value):
 
     For each platform, ``known`` holds the allowed cluster UID, accounts or endpoints, ``servers`` the API URL, and
     ``regions`` the allowed regions. A platform missing from ``servers`` or ``regions`` is unrestricted in that respect.
-    A platform missing from ``known`` gets no faults.
+    All faults are denied on a platform missing from ``known``.
     """
 
     name: ClassVar[str] = "identity"
@@ -44,13 +44,13 @@ class IdentityGuard(Value):
         """Compare the platform's identity with the configuration.
 
         A denial is final (no other target is tried), because all targets in a run share one platform. The exception is
-        a denial by region, which depends on the target.
+        a denial because of the region, which can differ between targets.
         """
         identity, platform = scene.identity, scene.fault.target.platform
         if identity is None:
             return self._denied(f"the identity of {platform} cannot be read")
         if identity.platform != platform:
-            return self._denied(f"the identity belongs to {identity.platform}, but the target is on {platform}")
+            return self._denied(f"the connection is to {identity.platform}, but the target is on {platform}")
         if identity.embedded:
             return Verdict(self.name, allowed=True, reason=f"not applicable: {identity.endpoint} is embedded")
         server = self.servers.get(platform, "")

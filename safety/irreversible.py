@@ -31,7 +31,7 @@ class Reversibility(Value):
 class IrreversibleGuard(Value):
     """Deny faults that cannot be undone, unless `safety.allow_irreversible` names them.
 
-    A fault whose target is replaced automatically is also allowed.
+    A fault whose target is replaced automatically is allowed without being named.
     """
 
     name: ClassVar[str] = "irreversible"

@@ -22,14 +22,14 @@ APP = "app.kubernetes.io/name"
 OURS = "simian-army"
 OTHER = Verdict("myself", allowed=True, reason="the target is not part of Simian Army")
 FIX = Fix("other", "choose another target: Simian Army never injects a fault into itself")
-NAME_TASK = Fix("other", "set SIMIAN_TASK in the agent's environment to the ARN or ID of its own task")
+NAME_TASK = Fix("other", "set the environment variable SIMIAN_TASK to the ARN or ID of the agent's own task")
 
 ASK_AGAIN = 60.0
 """Seconds to wait after a failure before querying the ECS metadata endpoint again."""
 
 
 class OwnTask(Struct):
-    """Determines which ECS task the agent runs in. The lookup is deferred until a task is first checked."""
+    """Determines which ECS task the agent runs in. The lookup happens when the guard first checks a task."""
 
     environment: Mapping[str, str]
     clock: Clock
@@ -132,7 +132,7 @@ class MyselfGuard(Value):
             return False  # every task gets the same denial
 
     def _beside(self, scene: Scene) -> str:
-        """Return a reason to deny the fault if the target is a task in the agent's own ECS service, or an empty string.
+        """Return a denial reason if the target is a task in the agent's own ECS service, or else an empty string.
 
         The other tasks of that service are agents too, and may have to take over.
         """

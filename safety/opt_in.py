@@ -1,4 +1,4 @@
-"""The ``opt-in`` guard: only targets that have opted in may get a fault.
+"""The ``opt-in`` guard: faults are allowed only on targets that have opted in.
 
 A target opts in through the label ``simian-army/<use>=enabled``, set on the target or on a level above it, such as its
 workload or namespace. ``<use>`` is the kind of monkey, such as ``chaos``, and ``<fault>`` is the kind of fault, such as
@@ -6,7 +6,8 @@ workload or namespace. ``<use>`` is the kind of monkey, such as ``chaos``, and `
 
 - Any other value of ``simian-army/<use>`` denies the fault.
 - If the level has ``simian-army/<use>.<fault>`` labels, only the faults that they enable are allowed.
-- If it has neither, other tools' labels decide, if the configuration accepts them. Some count only on workloads.
+- If the level has neither kind of label, the decision falls to any labels of other tools that the configuration
+  accepts. Some of those count only on workloads.
 
 A fault kind with ``own_opt_in`` is allowed only by ``simian-army/<use>.<fault>``; the other labels can only deny it.
 
@@ -65,8 +66,9 @@ class ConsentKeys(Value):
 
     - ``others``: other tools' labels that count on a workload, by key.
     - ``anywhere``: the subset that counts at every level.
-    - ``names``, ``workload_names``: display names of the labels that count anywhere, and only on workloads.
-    - ``own``: only the ``fault`` label can allow the fault.
+    - ``names``, ``workload_names``: display names of the labels that count at every level, and of those that count only
+      on workloads.
+    - ``own``: if true, only the ``fault`` label can allow the fault.
     """
 
     use: str
@@ -258,7 +260,7 @@ def _decision_verdict(decision: LevelConsent, place: tuple[str, str]) -> Verdict
     if decision.key and decision.value == "disabled":
         fix = _ask_owner(f"set {decision.key}=enabled on", *place)
     if not decision.key:
-        fix = Fix("other", f"the owner of {decision.label} must set the value that opts in")
+        fix = Fix("other", f"ask the target's owner to set {decision.label} to its opt-in value")
     return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
 
 

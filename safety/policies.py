@@ -30,9 +30,10 @@ UNREADABLE = Fix("other", "fix the reported problem, or remove safety.policies")
 
 
 class PoliciesGuard(Value):
-    """Deny faults on workloads that break a policy of Kyverno, Trivy or another tool named in `safety.policies`.
+    """Deny faults on workloads that fail a policy in `safety.policies`, according to a tool such as Kyverno.
 
-    A violation reported on one of the workload's pods or ReplicaSets also counts. Unreadable reports deny the fault.
+    The results come from policy reports, which Kyverno, Trivy and other tools write. A violation reported on one of the
+    workload's pods or ReplicaSets also counts. The fault is also denied if the reports cannot be read.
     """
 
     name: ClassVar[str] = "policies"
@@ -52,7 +53,7 @@ class PoliciesGuard(Value):
             return Verdict(self.name, allowed=False, reason=f"policy reports cannot be read: {error}", fix=UNREADABLE)
         broken = [_describe(violation) for violation in _about(harmed, list(found))]
         if not broken:
-            return Verdict(self.name, allowed=True, reason="no policy report shows a violation of these policies")
+            return Verdict(self.name, allowed=True, reason="no policy report shows a violation of safety.policies")
         return Verdict(self.name, allowed=False, reason=join_first(broken, LISTED, "; "), fix=FIX)
 
 

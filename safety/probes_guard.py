@@ -14,7 +14,7 @@ from simian_army.safety.probes.probe import ConfiguredProbe, Prober, ProbeReques
 FIX = Fix("wait", "wait until the probe passes again")
 FIX_JUDGE = Fix(
     "other",
-    "if a lack of data means 0, as for an error count, add missing: 0 to the judge's metric; "
+    "to treat missing data as 0 (for example, for an error count), add missing: 0 to the judge's metric; "
     "if the groups differ, list comparable members in judge.control",
 )
 
@@ -68,7 +68,7 @@ class ProbesGuard(Value):
         return compare(replace(scene.fault, others=scene.blast_radius or ()), scene.peers) if compare else ""
 
     def survey(self) -> list[tuple[ConfiguredProbe, ProbeResult]]:
-        """Run the probes whose result is the same for every target."""
+        """Run the probes that do not depend on a target, and return each with its result."""
         any_target = Target("", "", "", "", "", "", None, {})
         shared = [configured for configured in self.probes if configured.probe.same_for_all]
         return list(zip(shared, self._run(shared, any_target), strict=True))

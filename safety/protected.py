@@ -43,7 +43,7 @@ def protection(patterns: tuple[str, ...], namespace: str) -> Verdict:
         reason = f"namespace {namespace} is in safety.protected ({match})"
         fix = Fix(
             "setting",
-            "choose a target in another namespace: this one is listed in safety.protected",
+            "choose a target in a namespace that is not listed in safety.protected",
             "safety.protected",
         )
         return Verdict("protected", allowed=False, reason=reason, fix=fix)

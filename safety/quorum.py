@@ -41,7 +41,7 @@ class Refusal(Value):
 SPARED = Fix("setting", "choose another target: safety.quorum.spare protects this one", "safety.quorum.spare")
 KEEPS_ALL = Fix(
     "setting",
-    "lower safety.quorum.keep: its current value allows no member of any group to be stopped",
+    "lower safety.quorum.keep: at its current value, no member of any group may be stopped",
     "safety.quorum.keep",
 )
 MISSING = Fix("wait", "wait until all members of the group are ready")
@@ -97,7 +97,7 @@ def _is_first(target: Target, first: int) -> bool:
 
 
 class _Group(Value):
-    """The details of a group that are needed to word a suggested fix.
+    """The details of a group that appear in the text of a suggested fix.
 
     ``noun`` is the word for its members, such as ``pods``. ``is_target`` is true if the fault targets the whole group.
     """
@@ -122,7 +122,7 @@ class _Group(Value):
 
 
 class QuorumGuard(Value):
-    """Deny faults that would leave too few ready members, or in a group that is already degraded.
+    """Deny faults that would leave a group with too few ready members, or that affect an already degraded group.
 
     Args:
         stops: what each fault kind makes unavailable: its target (``TARGET``), everything else that it affects
@@ -133,8 +133,8 @@ class QuorumGuard(Value):
         spared: the members that are never stopped.
         stops_by: overrides ``stops`` for kinds whose effect depends on their parameters.
 
-    Every other limit on the group's size (see ``Health.floors``) must have room for all active faults plus the new one.
-    A fault that stops its whole blast radius is checked against each group in it.
+    Every other limit on the group's size (see ``Health.floors``) must still be met with all active faults plus the new
+    one. A fault that stops its whole blast radius is checked against each affected group.
     """
 
     name: ClassVar[str] = "quorum"
@@ -240,8 +240,8 @@ class QuorumGuard(Value):
         health = count.health
         if health.whole is None:  # the group's desired size is unknown
             if self.keep.number or self.spare_lone or self.whole:
-                rule = f"`{simian('rbac --owner GROUP/RESOURCE')}` prints the rule"
-                fix = Fix("other", f"allow the agent to read the owner's desired replica count: {rule}")
+                rule = f"`{simian('rbac --owner GROUP/RESOURCE')}` prints the RBAC rule"
+                fix = Fix("other", f"allow the agent to read the desired replica count of the pod's owner: {rule}")
                 yield Refusal(health.detail, fix)
             return
         if self.spare_lone and health.wanted <= 1:

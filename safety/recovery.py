@@ -32,7 +32,7 @@ class RecoveryGuard(Value):
     temporary: ClassVar[bool] = True
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny if a failed run blocks an affected group, and suggest the command that analyses the first such run."""
+        """Deny if a failed run blocks an affected group, and suggest `simian analyse` for the first such run."""
         # ``stopped`` is set on a failed fault until its run has been analysed.
         bad_runs = [(attempt, attempt.stopped) for attempt in scene.recent if attempt.stopped]
         if not bad_runs:
@@ -42,7 +42,7 @@ class RecoveryGuard(Value):
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
             reason = (
-                f"not applicable: the failed runs that are waiting for analysis ({len(bad_runs)}) were in other groups"
+                f"not applicable: all failed runs that are waiting for analysis ({len(bad_runs)}) affect other groups"
             )
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
@@ -55,7 +55,7 @@ def _describe_runs(bad_runs: Sequence[tuple[Attempt, StoppedGroup]]) -> str:
 
 
 def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
-    """Describe which groups a failed run blocks, since when and why."""
+    """Describe which groups a failed run blocks, when the block began, and why."""
     since = f"{stopped.since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)

@@ -1,4 +1,4 @@
-"""The ``select`` guard: applies the parts of a monkey's ``select`` that the platform cannot filter by."""
+"""The ``select`` guard: applies the criteria in a monkey's ``select`` that the platform's API cannot apply itself."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class SelectQueries(Value):
 
 
 class SelectGuard(Value):
-    """Deny faults on targets that the monkey's `select` excludes, where the platform cannot filter by it.
+    """Deny faults on targets that the monkey's `select` excludes but that the platform's API cannot filter out.
 
     ``monkeys`` is keyed by monkey name.
     """
@@ -54,7 +54,7 @@ class SelectGuard(Value):
         return _verdict(scene.entry, _exclusion(queries, scene.fault.target, scene.now))
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return whether the target is too young for any monkey, or of unknown age."""
+        """Return whether the target is too young for at least one monkey, or of unknown age."""
         return target.created is None or self.changes(target, now) is not None
 
     def changes(self, target: Target, now: datetime) -> datetime | None:
@@ -65,7 +65,7 @@ class SelectGuard(Value):
 
 
 def _exclusion(queries: SelectQueries, target: Target, now: datetime) -> str:
-    """Explain why the target is excluded, or return an empty string."""
+    """Explain why the target is excluded, or return an empty string if it is selected."""
     if queries.annotations and (found := _mismatch(queries.annotations, target.labels, annotations=True)):
         return f"its annotations do not match {queries.annotations} (select.annotations): {found}"
     if queries.namespace_labels and (reason := _namespace_exclusion(queries.namespace_labels, target)):

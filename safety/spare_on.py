@@ -21,7 +21,7 @@ NOT_SPARED = Verdict("spare-on", allowed=True, reason=f"no affected target has {
 
 
 class SpareOnGuard(Value):
-    """Deny faults that affect an object with today's date in `simian-army/spare-on`.
+    """Deny faults that affect an object whose `simian-army/spare-on` value includes today's date.
 
     ``zone`` is the fleet's time zone, which determines when each day starts and ends.
     """

@@ -20,7 +20,7 @@ NONE_STUCK = Verdict("stuck", allowed=True, reason="all earlier faults were reve
 
 
 class StuckGuard(Value):
-    """Deny faults of the same type or in the same group as a stuck fault, whose revert keeps failing.
+    """Deny faults of the same type or in the same group as a stuck fault (one whose revert keeps failing).
 
     Once ``most`` faults are stuck, all faults are denied. A stuck fault whose kind is unreadable blocks every kind.
     """
@@ -42,7 +42,7 @@ class StuckGuard(Value):
         if len(stuck) >= self.most:
             reason = (
                 f"{len(stuck)} faults could not be reverted, "
-                f"and the whole fleet stops at {self.most} stuck faults (max_stuck)"
+                f"and no new faults start in the fleet once {self.most} are stuck (max_stuck)"
             )
             return self._denied(f"{reason}: {_describe(stuck)}", stuck[0], final=True)
         same_kind = [attempt for attempt in stuck if attempt.kind in ("", scene.fault.kind)]

@@ -23,7 +23,7 @@ TEMPLATE = "PodTemplate"
 """The entry in a workload's ``levels`` that holds its pod template's labels."""
 
 CHOOSE_ANOTHER = Fix("other", "choose another target: if this one is down, the API server may reject every change")
-UNREADABLE = Fix("other", "fix the reported problem, so that the agent can read which Services the API server calls")
+UNREADABLE = Fix("other", "fix the reported problem, so that the agent can find the Services that the API server calls")
 
 
 class WebhooksGuard(Value):
@@ -41,7 +41,7 @@ class WebhooksGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Check the target and everything else that the fault harms."""
         if self.port is None or scene.fault.target.platform != "kubernetes":
-            reason = "not applicable: the target is not in Kubernetes, or webhook Services are not looked up"
+            reason = "not applicable: the target is not in Kubernetes, or the lookup of webhook Services is disabled"
             return Verdict(self.name, allowed=True, reason=reason)
         try:
             services = self.port.services()
@@ -64,7 +64,7 @@ class WebhooksGuard(Value):
         return Verdict(self.name, allowed=False, reason=reason, fix=CHOOSE_ANOTHER)
 
     def read_ahead(self) -> None:
-        """Start fetching the Services that the API server calls, in the background."""
+        """Start a background fetch of the Services that the API server calls."""
         if self.port:
             self.port.read_ahead()
 

@@ -31,7 +31,7 @@ class Schedule(Protocol):
 
 
 def upcoming(schedule: Schedule, after: datetime, zone: ZoneInfo, seed: str) -> Iterator[datetime]:
-    """Yield the fire times later than ``after``, and stop if the schedule does not fire for eight years."""
+    """Yield the fire times later than ``after``. Stop once eight years pass without one."""
     # These have no fire times, so avoid searching eight years for one.
     if isinstance(schedule, RolloutSchedule | ManualSchedule):
         return
@@ -52,7 +52,9 @@ def fires_on(schedule: Schedule, day: date, zone: ZoneInfo, seed: str) -> Iterat
 
 
 class IntervalSchedule(Value):
-    """Fires every ``period`` of elapsed time from local midnight. Multi-day periods are counted from a fixed Monday.
+    """Fires once every ``period`` of elapsed time, counted from local midnight.
+
+    Multi-day periods are counted from a fixed Monday.
 
     If the period is a whole number of days and the daily window excludes midnight, the schedule fires when the window
     opens.
@@ -67,9 +69,9 @@ class IntervalSchedule(Value):
 
     def __post_init__(self) -> None:
         if self.period < timedelta(seconds=1):
-            raise ValueError("every must be at least 1s")
+            raise ValueError("`every` must be at least 1s")
         if self.period > DAY and self.period % DAY:
-            raise ValueError("every must be whole days if it is longer than a day")
+            raise ValueError("`every` must be a whole number of days if it is longer than a day")
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         if (day - FIRST_DAY) % max(self.period, DAY):
@@ -112,9 +114,9 @@ class MtbfSchedule(Value):
 
     def __post_init__(self) -> None:
         if self.mean < DAY:
-            raise ValueError("mtbf must be at least 1d; to run more often, use every")
+            raise ValueError("`mtbf` must be at least 1d; to run more often, use `every`")
         if self.between.over_midnight:
-            raise ValueError("with mtbf, the window must not cross midnight")
+            raise ValueError("with `mtbf`, the window must not cross midnight")
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         if not self.is_working_day(day) or rng.random() >= DAY / self.mean:

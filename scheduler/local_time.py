@@ -19,7 +19,7 @@ def midnight(day: date, zone: ZoneInfo) -> datetime:
 def to_utc(day: date, clock: time, zone: ZoneInfo) -> datetime:
     """Convert a local time to UTC.
 
-    If a clock change repeats the time, its first occurrence is used. If a clock change skips it, it is moved forward.
+    If a clock change repeats the time, the first occurrence is used. A time that a clock change skips is moved forward.
     """
     return datetime.combine(day, clock, zone).astimezone(UTC)
 
@@ -34,7 +34,7 @@ def to_latest(day: date, clock: time, zone: ZoneInfo) -> datetime:
 
 
 def next_local_change(moment: datetime, zone: ZoneInfo, times: Sequence[time]) -> datetime:
-    """Return the earliest of the next local midnight, the next clock change and the next of the given ``times``.
+    """Return whichever comes first after ``moment``: local midnight, a clock change, or one of ``times``.
 
     Around a clock change the result may be too early, but it is never too late.
     """

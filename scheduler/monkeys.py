@@ -22,7 +22,7 @@ class Monkeys(Value):
     """The configured monkeys, with their schedules, faults and platforms.
 
     - ``entries``: the monkeys that can run, by name.
-    - ``disabled``: the reason why each remaining monkey cannot run.
+    - ``disabled``: the monkeys that cannot run, each with the reason.
     - ``schedules``: the schedule of each entry, in ``zone``. ``seed`` determines any randomness.
     - ``kinds``, ``platforms``: the faults and platforms that the monkeys use.
     """

@@ -37,8 +37,8 @@ TOLERANCE = 0.02  # holidays may lengthen the mean gap by this fraction
 class Turn(Value):
     """A scheduled run's position among its monkey's runs on that day: number ``index`` (from 0) out of ``count``.
 
-    ``no_working_day`` is empty on a working day. Otherwise it explains that the day is not a working day, or that this
-    could not be determined.
+    ``no_working_day`` is empty on a working day. Otherwise it holds a message saying that the day is not a working day,
+    or that the day's status could not be determined.
     """
 
     run: Run
@@ -144,7 +144,7 @@ class Pacing(Value):
 
     def _no_working_day(self, day: date) -> str:
         try:
-            return "" if self.week.is_working_day(day) else "this is not a working day"
+            return "" if self.week.is_working_day(day) else "the run is not on a working day"
         except CalendarError as error:
             return f"cannot determine whether {day} is a working day: {error}"
 
@@ -178,7 +178,7 @@ class FiringDays(Value):
         return self.days / faults
 
     def chance_for(self, mean: float, least: int) -> float:
-        """Return the daily fault probability that gives ``mean`` days between faults, or 1 if even 1 is too low."""
+        """Return the daily fault probability that gives an average of ``mean`` days between faults, capped at 1."""
         low, high = 0.0, 1.0
         for _ in range(HALVINGS):
             middle = (low + high) / 2
@@ -188,7 +188,7 @@ class FiringDays(Value):
 
 @lru_cache(maxsize=65536)
 def _select_fires(seed: str, chance: float, count: int) -> frozenset[int]:
-    """Choose the runs, out of the day's ``count``, in which a group is due for a fault, and return their indexes.
+    """Return the indexes of the runs in which a group is due for a fault, chosen from the day's ``count`` runs.
 
     On average, ``chance`` runs are chosen.
     """

@@ -138,7 +138,7 @@ class MonkeyTrigger(Struct):
             self._plan_next(monkey, from_now=True)
 
     def _plan_next(self, monkey: str, *, from_now: bool) -> None:
-        """Schedule the monkey's first run after the current time if ``from_now``, or else after its previous run."""
+        """Schedule the monkey's next run, counting from now if ``from_now`` is true, or else from its previous run."""
         with self._lock:
             if from_now:
                 self._later[monkey] = self.plan[monkey](self.clock.now())

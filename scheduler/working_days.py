@@ -23,7 +23,7 @@ MAX_DAYS_OFF = 400  # stop searching for a working day after this many consecuti
 
 
 class Rate(Value):
-    """A limit of ``limit`` faults in any sliding ``period``, which includes its start but not its end."""
+    """At most ``limit`` faults in any sliding window of length ``period``, which includes its start but not its end."""
 
     limit: int
     period: timedelta
@@ -41,13 +41,13 @@ class Rate(Value):
         per_day = _parse_fraction(value)
         if per_day is None or (per_day > 1 and per_day.denominator != 1):
             raise ValueError(
-                f"{quoted(value)} is not a rate: use a whole number, or a fraction such as 1/3 for one in 3 days"
+                f"{quoted(value)} is not a rate: use a whole number, or a fraction such as 1/3 (once every 3 days)"
             )
         if per_day.denominator == 1:
             return cls(int(per_day), DAY)
         days = ceil(1 / per_day)
         if days > MAX_DAYS:
-            raise ValueError(f"{quoted(value)} is less than one in {MAX_DAYS} days: use 0 for never")
+            raise ValueError(f"{quoted(value)} is less than one fault every {MAX_DAYS} days: use 0 for no faults")
         return cls(1, days * DAY)
 
 
@@ -62,7 +62,7 @@ def _parse_fraction(value: object) -> Fraction | None:
 
 
 class WorkingDays(Value):
-    """A gap between faults that ends after ``count`` working days, at the same time of day at which it started."""
+    """A gap between faults that ends after ``count`` working days, at the same time of day as it started."""
 
     count: int
 

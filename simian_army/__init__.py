@@ -7,7 +7,7 @@ if TYPE_CHECKING:
 else:  # otherwise a type checker would accept any name from this module
 
     def __getattr__(name: str) -> Any:
-        """Import the public names on first use. This makes `simian --help`, which needs none, a third faster."""
+        """Import the public names on first use. `simian --help` needs none, so it starts a third faster."""
         import simian_army.public as public_names
 
         return getattr(public_names, name)

@@ -1,8 +1,8 @@
 """Remove the copies of a fault's mark that the Deployment controller propagates to ReplicaSets.
 
-A mark is the signed annotation that an active fault leaves on its target. A copy is never acted on, because each mark
-is signed for one object. However, `kubectl rollout undo` would write the copy back to the Deployment, so a fault on
-Deployments calls ``remove_replicaset_marks`` when it is reverted.
+A mark is the signed annotation that an active fault leaves on its target. A copy is never acted on, because the
+signature is valid only for the original object. However, `kubectl rollout undo` would write the copy back to the
+Deployment, so reverting a fault on a Deployment calls ``remove_replicaset_marks``.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _REMOVE_MARK = {"op": "remove", "path": "/metadata/annotations/" + marks.ANNOTAT
 def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) -> Evidence | None:
     """Remove every copy of the mark from the Deployment's ReplicaSets.
 
-    Return None when no copy is left. Otherwise, return evidence of what remains, and the caller should try again.
+    Return None when no copy is left. Otherwise, return evidence of what remains, so that the caller can try again.
     """
     if fault.target.kind != "deployment":
         return None
@@ -37,8 +37,8 @@ def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) 
     generation = deployment["metadata"].get("generation")
     if isinstance(generation, int) and (not isinstance(observed, int) or observed < generation):
         detail = (
-            "the mark is removed, but the Deployment's controller has not seen that yet and may still copy the mark "
-            "to a ReplicaSet"
+            "the mark is removed, but the Deployment's controller has not observed the change yet and may still "
+            "copy the mark to a ReplicaSet"
         )
         return Evidence(holds=False, detail=detail, under_way=True)
     selector = selector_to_query(deployment["spec"].get("selector"))

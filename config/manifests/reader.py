@@ -51,7 +51,7 @@ class Manifest(Value):
 class Manifests(Value):
     """The result of reading manifest files: the valid objects, the errors, and the ``gaps``.
 
-    A gap describes input that could not be checked, such as a kustomize patch, and the command that can check it.
+    A gap describes input that could not be checked, such as a kustomize patch, and names a command that can check it.
     """
 
     objects: Sequence[Manifest]
@@ -60,7 +60,9 @@ class Manifests(Value):
 
 
 def read_manifests(paths: Sequence[str]) -> Manifests:
-    """Read files, all YAML and JSON files in directories, and standard input for ``-``. Lists are flattened.
+    """Read the manifests at each path: a file, a directory of YAML and JSON files, or ``-`` for standard input.
+
+    A Kubernetes List is replaced by its items.
 
     Raises:
         UsageError: there is no such file or folder, or a folder has no manifests.
@@ -134,7 +136,7 @@ def _read(file: str) -> Iterator[Manifest]:
 
 
 def _check_size(file: str, node: yaml.Node, content: Any) -> None:
-    """Reject aliases that would expand a small file to a huge or infinite size."""
+    """Reject YAML aliases that would expand a small file to a huge or infinite size."""
     left, count = [content], 0
     while left:
         value = left.pop()

@@ -99,8 +99,8 @@ def check_standby(target: Target) -> Problem | None:
     modify = "rds modify-db-instance --db-instance-identifier"
     if waiting:  # --apply-immediately would also apply the pending changes, which may need a restart
         advice = (
-            "enable Multi-AZ in the next maintenance window, because applying it immediately would also change "
-            f"{', '.join(waiting)}"
+            "enable Multi-AZ in the next maintenance window, because doing so now would also apply the pending "
+            f"changes to {', '.join(waiting)}"
         )
         return Problem(f"{found}; {advice}", _command(target, modify, "--multi-az"))
     return Problem(f"{found}; enable Multi-AZ", _command(target, modify, "--multi-az --apply-immediately"))
@@ -151,7 +151,7 @@ class ExpectedInstance(Value):
         if not missing:
             return None
         return Problem(
-            f"the instance is not in the security group {', '.join(missing)}; add it",
+            f"the instance is not in the security group {', '.join(missing)}; add the instance to it",
             _add_security_groups(target, missing),
         )
 

@@ -1,4 +1,4 @@
-"""Rules for multi-zone Auto Scaling Groups: can they shift away from a zone, and survive without it?"""
+"""Rules that check whether a multi-zone Auto Scaling Group can shift away from a zone and survive without it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def check_spread(target: Target) -> Problem | None:
             "resume the AZRebalance process" if is_suspended else "check its scaling activities for failed launches"
         )
     return Problem(
-        f"{most} of its {total} instances in service are in {zone}, and would be lost with that zone; {advice}"
+        f"{most} of its {total} instances in service are in {zone}, and would be lost if that zone failed; {advice}"
     )
 
 

@@ -53,7 +53,7 @@ def _call(function: Callable[..., Any]) -> Callable[[Target], Problem | None]:
         try:
             problem = function(found)
         except Exception as error:  # noqa: BLE001 - a third-party function may raise anything
-            return Problem(f"the rule failed: {type(error).__name__}: {error}; fix it, or uninstall its package")
+            return Problem(f"the rule failed: {type(error).__name__}: {error}; fix the rule, or uninstall its package")
         return Problem(str(problem)) if problem else None
 
     return check

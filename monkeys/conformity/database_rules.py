@@ -28,8 +28,8 @@ def check_parameters(target: Target) -> Problem | None:
     if not waiting:
         return None
     return Problem(
-        f"parameter changes are pending a restart of {', '.join(waiting)}, so a failover may apply them; reboot at a "
-        "time of your choice, or roll back the changes"
+        f"parameter changes are waiting for a restart of {', '.join(waiting)}, so a failover may apply them; reboot "
+        "at a convenient time, or roll back the changes"
     )
 
 

@@ -55,7 +55,7 @@ def _blocking_budget(target: Target, budget: BudgetStatus) -> Problem:
     )
     if budget.expected_pods == 1:  # evicting the only pod causes an outage, so the block may be intentional
         return Problem(
-            f"{found}; set spec.maxUnavailable: 1 instead if the workload's only pod may be replaced at any time"
+            f"{found}; set spec.maxUnavailable: 1 instead if the workload's only pod can safely be evicted at any time"
         )
     return Problem(
         f"{found}; set spec.maxUnavailable: 1 instead",
@@ -74,8 +74,8 @@ def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem
     names = [budget.name for budget in others]
     return Problem(
         f"the PodDisruptionBudgets {' and '.join(budget.name for budget in budgets)} select the same pods, and the "
-        "eviction API rejects a pod with more than one, so a drain never completes; delete all but one, or change "
-        "spec.selector to exclude these pods",
+        "eviction API refuses to evict a pod that has more than one budget, so a drain never completes; delete all "
+        "but one, or change spec.selector to exclude these pods",
         kubectl("delete poddisruptionbudget {} -n {}", names, target.scope) if own else "",
     )
 

@@ -43,9 +43,7 @@ def check_launches(target: Target) -> Problem | None:
     """Report a service whose newest deployment has failed."""
     if not target.facts.get("failedDeployment"):
         return None
-    return Problem(
-        "the service's last deployment failed, so lost tasks are not replaced; deploy a revision that starts"
-    )
+    return Problem("the service's last deployment failed, so lost tasks are not replaced; deploy a working revision")
 
 
 _service = partial(Rule, kinds=("service",), platform="aws", for_kind="task")

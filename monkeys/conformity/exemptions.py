@@ -39,7 +39,7 @@ _SEPARATORS = f"{whitespace},;:."
 
 
 class Exemption(Value):
-    """Exempts targets whose ``scope/name`` matches ``targets`` from ``rule``, up to and including ``until``."""
+    """An exemption from ``rule`` for targets whose ``scope/name`` matches ``targets``, valid through ``until``."""
 
     rule: str
     reason: str
@@ -102,7 +102,7 @@ def exemptions_on_namespaces(targets: Iterable[Target]) -> Iterator[Finding]:
         place = Target(target.platform, "namespace", uid, target.scope, target.scope, "", None, {}, target.levels[-1:])
         for key in sorted(filter(_is_exemption, texts)):
             detail = (
-                f"{maybe_quoted(key)} has no effect on a namespace; set it on each workload, or add the targets "
+                f"{maybe_quoted(key)} has no effect on a namespace; set it on each workload, or add an entry for "
                 f"{target.scope}/* to the monkey's exemptions"
             )
             yield Finding(MONKEY, place, EXEMPTION, "warning", detail, parts=(f"{ANNOTATIONS}.{key}",))
@@ -151,7 +151,7 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
 
 
 def _with_scope(pattern: str) -> str:
-    """Make a pattern without a namespace or region match in all of them: ``!batch-*`` becomes ``!*/batch-*``."""
+    """Add a wildcard scope to a pattern that names no namespace or region: ``!batch-*`` becomes ``!*/batch-*``."""
     return pattern if "/" in pattern else re.sub("^!?", r"\g<0>*/", pattern)
 
 

@@ -39,7 +39,7 @@ LIMITS = {
     **dict.fromkeys(("find", "findAll"), "use matches()"),
     **dict.fromkeys(
         ("url", "isURL", "ip", "isIP", "cidr", "isCIDR", "semver", "isSemver"),
-        "of the Kubernetes CEL libraries, only lists and quantities are supported",
+        "only lists and quantities are supported from the Kubernetes CEL libraries",
     ),
 }
 """Features that admission policies support but rules do not, each with a suggested alternative."""
@@ -134,7 +134,7 @@ def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
     if called := _IN_FAMILY.match(text, start):
         family = sorted({known for known in NAMES if known.startswith(f"{called[1]}.")})
         if called[0] in family:
-            return f"{called[0]} does not accept these arguments", "pass several numbers as a list"
+            return f"{called[0]} does not accept these arguments", "if there are several numbers, pass them as a list"
         return f"there is no {called[0]}", f"available: {', '.join(family)}"
     if name in NAMES and text.startswith("(", start + len(name)):
         is_method = text.endswith(".", 0, start)

@@ -29,8 +29,8 @@ def check_last_fault(target: Target) -> Problem | None:
     for fault in history.faults if history else ():
         if fault.outcome == "bad" and fault.kind not in clean:
             return Problem(
-                f"the workload failed its last test, and no {fault.kind} has passed since: {describe_fault(fault)}; "
-                "find the cause, fix it, and repeat the fault",
+                f"the workload failed its last test, and no {fault.kind} test has passed since: "
+                f"{describe_fault(fault)}; find the cause, fix it, and repeat the fault",
                 simian("report {}", fault.run),
             )
         if fault.outcome == "clean":
@@ -41,7 +41,8 @@ def check_last_fault(target: Target) -> Problem | None:
 def check_slower(target: Target) -> Problem | None:
     """Report a workload that recovers more slowly than it used to.
 
-    All of the latest recoveries must be slow, because a single slow recovery may be a coincidence.
+    The workload is reported only if all of its latest recoveries were slow, because a single slow recovery may be a
+    coincidence.
     """
     history = history_of(target.facts)
     recoveries: defaultdict[str, list[PastFault]] = defaultdict(list)
@@ -80,10 +81,10 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         clean = next((fault for fault in history.faults if fault.outcome == "clean"), None)
         if clean and clean.days < untested_days:
             return None
-        last = f"the last was {describe_fault(clean)}" if clean else f"none in {HISTORY_DAYS} days"
+        last = f"the last pass was {describe_fault(clean)}" if clean else f"none in {HISTORY_DAYS} days"
         return Problem(
             f"the workload has opted in to faults, but no test has passed for {untested_days} days ({last}); "
-            "inject a fault",
+            "inject a fault to test the workload",
             command_for(target, history, *history.commands),
         )
 

@@ -54,7 +54,7 @@ def check_readiness(target: Target) -> Problem | None:
     where = "these containers" if len(without) > 1 else "this container"
     found = f"no readiness probe: {', '.join(map(_name, without))}"
     if services == []:
-        why = "no Service sends requests to its pods, so a probe only helps rollouts and drains"
+        why = "no Service sends requests to its pods, so a probe only helps with rollouts and drains"
         return Problem(f"{found}; {why}: set readinessProbe on {where} if startup takes time", "", parts, "info")
     probes = [
         {"name": _name(container), "readinessProbe": {"tcpSocket": {"port": port}}}
@@ -83,7 +83,7 @@ def check_liveness(target: Target) -> Problem | None:
     ]
     return change_pods(
         target,
-        f"the liveness probe equals the readiness probe: {', '.join(map(_name, same))}; set a higher "
+        f"the liveness and readiness probes are identical: {', '.join(map(_name, same))}; set a higher "
         "failureThreshold on livenessProbe, so that a slow dependency takes pods out of service without restarting "
         "them",
         {"containers": patient},
@@ -94,7 +94,8 @@ def check_liveness(target: Target) -> Problem | None:
 def check_requests(target: Target) -> Problem | None:
     """Report containers that request no CPU or no memory.
 
-    A limit also counts, because the API server defaults a missing request to the limit. Pod-level resources count too.
+    A limit counts as a request, because the API server uses the limit if the request is missing. Pod-level resources
+    count too.
     """
     shared = _reserved(target.facts.get(POD_RESOURCES))
     missing = {
@@ -127,7 +128,7 @@ RULES = (
     Rule(
         "replicas",
         "warning",
-        "With a single pod, every replacement causes an outage.",
+        "The workload has a single pod, so replacing that pod causes an outage.",
         check_replicas,
         facts=SCALING,
         survives=POD,
@@ -135,7 +136,7 @@ RULES = (
     Rule(
         "readiness-probe",
         "error",
-        "Without a readiness probe, pods count as ready as soon as they run.",
+        "Without a readiness probe, pods count as ready as soon as they start.",
         check_readiness,
         facts=(CONTAINERS, SERVICES, *ROLLOUT),
         kinds=ALL_WORKLOADS,
@@ -214,7 +215,7 @@ def _question(probe: Mapping[str, Any], numbers: Mapping[Any, object]) -> Mappin
 
 
 def _seconds(probe: Mapping[str, Any]) -> int:
-    """Return the number of seconds of consecutive failures after which a probe reaches its failure threshold."""
+    """Return how many seconds a probe must keep failing to reach its failure threshold."""
     return _number(probe, "periodSeconds", 10) * _number(probe, "failureThreshold", 3)
 
 
@@ -225,7 +226,7 @@ def _patient_threshold(container: Mapping[str, Any]) -> int:
 
 
 def _number(probe: Mapping[str, Any], field: str, default: int) -> int:
-    """Return a probe's numeric field, or the API server's default, since manifest files may omit the field."""
+    """Return a probe's numeric field, or the API server's default if the manifest omits the field."""
     value = probe.get(field)
     return value if isinstance(value, int) and value > 0 else default
 

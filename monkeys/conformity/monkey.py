@@ -45,9 +45,9 @@ class ConformityMonkey:
 
     Rules can be disabled by labels on the pod template, the workload or any level above it, such as the namespace:
 
-    - ``simian-army/opt-out`` with any value but ``false``, on any of them, skips the workload.
-    - ``simian-army/conformity: disabled`` skips the workload, ``simian-army/conformity.<rule>: disabled`` one rule.
-      Only the nearest level that has one of these two labels counts.
+    - ``simian-army/opt-out`` with any value but ``false``, at any of these levels, skips the workload.
+    - ``simian-army/conformity: disabled`` skips the workload, and ``simian-army/conformity.<rule>: disabled`` skips one
+      rule. Only the nearest level that has one of these two labels counts.
 
     Unreadable labels do not disable any rule, because a report is harmless.
 
@@ -58,7 +58,7 @@ class ConformityMonkey:
         max_age: days after which an AWS instance is reported as old; 0 for never.
         tags: tags that every AWS instance must have.
         security_groups: security groups, by id or name, that every AWS instance must be in.
-        untested_days: the rule `untested` reports workloads that have not passed a fault for this many days.
+        untested_days: the rule `untested` reports workloads that have not passed a test for this many days.
 
     Raises:
         ValueError: a parameter is invalid; the message gives its name, its value and the allowed values.
@@ -112,8 +112,8 @@ class ConformityMonkey:
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
         """Return the target kinds that the active optional rules need. A rule is optional if it sets ``for_kind``.
 
-        Such a rule is active if it was selected by name, or if its ``for_kind`` is in ``affected``, the target kinds
-        into which the fleet injects faults.
+        Such a rule is active if it was selected by name, or if its ``for_kind`` is in ``affected``, which lists the
+        target kinds that the fleet injects faults into.
         """
         rules = [rule for rule in self.rules if rule.platform == platform and rule.for_kind]
         used = [rule for rule in rules if self._are_named or rule.for_kind in affected]

@@ -1,4 +1,4 @@
-"""Pod placement rules: would a workload survive the loss of a node or a zone?"""
+"""Pod placement rules, which check whether a workload would survive the loss of a node or a zone."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def _check_one(target: Target, place: str) -> Problem | None:
 
 
 def _check_loss(target: Target, place: str) -> Problem | None:
-    """Apply the quorum guard's calculation to a fault that stops every pod in the node or zone with most pods.
+    """Apply the quorum guard's calculation to a fault that stops every pod in the node or zone with the most pods.
 
     Disruption budgets and autoscalers count only if the pods could be spread more evenly. Otherwise they would cause
     false findings: budgets also limit the rate of disruption, and an autoscaler at its minimum never has headroom.

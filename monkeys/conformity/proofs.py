@@ -18,7 +18,7 @@ UNMEASURED = "no requests were measured: set `traffic: true` on the monkey, and 
 
 
 def report_proof(rule: Rule, target: Target) -> Finding | None:
-    """Return a finding on whether a target that satisfies ``rule`` has survived the corresponding fault.
+    """Return a finding that shows whether a target that satisfies ``rule`` has survived the corresponding fault.
 
     Return None if the rule does not set ``survives``, the fault would take down every pod, the target has not opted in
     to faults, or the rule's facts are unknown.

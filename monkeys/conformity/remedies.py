@@ -20,7 +20,7 @@ SCALING = (REPLICAS, AUTOSCALERS)
 def patch(target: Target, change: Json, kind: str = "", name: str = "") -> str:
     """Return the command that merges ``change`` into the target, or into another object in its namespace.
 
-    Lists are replaced as a whole.
+    The command replaces lists rather than merging them.
     """
     return _patch(target, change, "merge", kind, name)
 
@@ -40,7 +40,7 @@ def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...
 
 
 def least_pods(target: Target) -> int | None:
-    """Return a workload's minimum pod count: its autoscaler's minimum, or else its replicas. None if unknown."""
+    """Return a workload's minimum pod count (its autoscaler's minimum, or else its replicas), or None if unknown."""
     replicas = replicas_of(target)
     if not replicas:  # autoscalers ignore a workload that was scaled to zero
         return replicas
@@ -51,7 +51,8 @@ def more_pods(target: Target, count: int) -> Problem:
     """Return the advice and the command for scaling a workload to ``count`` pods.
 
     A command is offered only if the workload already runs several pods, or its autoscaler allows that many. A second
-    copy could damage a singleton such as a database, and the manifest does not reveal whether a workload is one.
+    copy could damage a singleton such as a database, and the manifest does not reveal whether a workload is a
+    singleton.
     """
     scalers = autoscalers_of(target.facts) or []
     if scalers:
@@ -60,7 +61,7 @@ def more_pods(target: Target, count: int) -> Problem:
         change: Mapping[str, Mapping[str, int]] = {section: {field: count}}
         words = f"set {scaler.field}: {count} in {scaler.kind} {scaler.name}"
         if scaler.may_leave_none:
-            return Problem(f"{words}, unless it is meant to scale to zero")
+            return Problem(f"{words}, unless the workload is meant to scale to zero")
         return Problem(words, patch(target, change, scaler.kind.lower(), scaler.name) if scaler.most >= count else "")
     can_run_together = target.kind == "deployment" and (replicas_of(target) or 0) > 1
     remedy = patch(target, {"spec": {"replicas": count}}) if can_run_together else ""

@@ -40,7 +40,7 @@ class Rule(Value):
     """A conformity rule. ``check`` returns a target's problem, or None if the target complies or facts are missing.
 
     - ``severity``: ``info``, ``warning`` or ``error``.
-    - ``reason``: one sentence for reports on why the rule matters.
+    - ``reason``: one sentence that explains why the rule matters; shown in reports.
     - ``kinds``, ``platform``: the targets that the rule applies to.
     - ``facts``: the facts that the rule reads from each target.
     - ``unless``: rules whose remedy also fixes this problem. If one of them is reported, this rule is not.

@@ -54,7 +54,7 @@ class ConfigMapSource(Value):
 
 
 class NamespaceSource(Value):
-    """Halts faults that would harm a namespace that has the annotation ``simian-army/halt``, with any value.
+    """Halts faults that would harm any namespace annotated with ``simian-army/halt``, whatever the value.
 
     ``every`` is the poll interval in seconds.
     """

@@ -181,10 +181,10 @@ def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:
 
 
 class TimeLeft(Struct):
-    """A callable that returns how many more seconds a change that takes several API requests may continue.
+    """A callable that returns the seconds left for completing a change that needs several API requests.
 
     This is the time left on the leader lease, or zero during a halt, a shutdown or a blackout. ``halts`` is assigned
-    later, because the platforms that need this object are created first.
+    after construction, because the platforms need this object and are created before the halt reader.
     """
 
     lease_left: Callable[[], float]

@@ -23,9 +23,9 @@ Details: TypeAlias = tuple[str, str, str]
 class HaltRecorder(Struct):
     """Creates HALTED and RESUMED events with source, author and reason.
 
-    These events only report a halt that is set elsewhere, and are marked by a ``name`` in their data. A HALTED event
-    without a name is itself a halt, set in the ledger. The event key includes the source and the time, so a halt is
-    recorded once even if several processes see it.
+    These events only report a halt that is set outside the ledger, and can be recognised by the ``name`` in their data.
+    In contrast, a HALTED event without a name halts the fleet itself. The event key includes the source and the time,
+    so a halt is recorded once even if several processes see it.
     """
 
     ledger: Ledger
@@ -91,7 +91,7 @@ class HaltRecorder(Struct):
         author, halt_reason, since = self._recorded.pop((state.source.name, scope))
         place = f" for {scope}" if scope else ""
         data = HaltData(
-            reason=f"the halt in {state.source.where} was lifted{place}; its reason was: {halt_reason}",
+            reason=f"the halt in {state.source.where} was lifted{place}; the reason for the halt was: {halt_reason}",
             author=author,
             source=state.source.name,
             scope=scope,

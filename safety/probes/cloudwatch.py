@@ -115,7 +115,7 @@ class CloudWatchMetricProbe(Value):
         newest = self.port.newest(self.metric, self.scopes, self.clock.now())
         value = self.missing if newest is None else newest
         if value is None:
-            hint = "check the name and dimensions; if a lack of data means 0, as for an error count, add missing: 0"
+            hint = "check the name and dimensions; to treat missing data as 0 (as for an error count), add missing: 0"
             return ProbeResult(fine=False, words=f"{self.where}: no data in the last 5 minutes; {hint}", doubt=True)
         problem = broken_limit(value, self.least, self.most)
         words = f"{self.where} is {value:.6g}, {problem or limits_in_words(self.least, self.most)}"

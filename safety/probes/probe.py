@@ -33,7 +33,7 @@ class Limit(Value):
 
 
 def broken_limit(value: float, least: float | None, most: float | None) -> str:
-    """Describe the limit that the value violates, or return an empty string."""
+    """Describe the limit that the value violates, or return an empty string if the value is within both limits."""
     if most is not None and value > most:
         return f"the maximum is {most:g}"
     if least is not None and value < least:

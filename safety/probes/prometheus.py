@@ -108,7 +108,7 @@ def _single_value(data: _Data) -> tuple[float, float, str]:
     try:
         at, value = float(pair[0]), float(pair[1])
     except (TypeError, ValueError, IndexError):
-        return 0.0, 0.0, "the value is not a number"
+        return 0.0, 0.0, "the query returned a value that is not a number"
     return at, value, "" if math.isfinite(value) and math.isfinite(at) else f"the value {value} is not finite"
 
 

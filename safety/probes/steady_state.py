@@ -20,8 +20,8 @@ class SteadyStateProbe(Value):
     """One probe of a steady state.
 
     ``tolerated``, ``grace`` and ``delay`` are described in simian_army/results/measurements.py. ``rate`` is the peak
-    request rate of an HTTP probe, and ``name`` is the probe's name in results, which by default is derived from its
-    address.
+    request rate of an HTTP probe, and ``name`` identifies the probe in results. The default name is derived from the
+    probe's address.
     """
 
     configured: ConfiguredProbe

@@ -13,10 +13,11 @@ from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult
 
 
 class WebPageProbe(Value):
-    """Expects one of ``statuses``, and a response body that includes the text ``contains``.
+    """Expects a response whose status code is in ``statuses`` and whose body includes the text in ``contains``.
 
     - ``within``: the maximum time for the complete response, in milliseconds. If None, only the timeout applies.
-    - ``silence_is_bad``: treat no response as a failure. Otherwise the state is unknown, since the URL may be wrong.
+    - ``silence_is_bad``: if true, a missing response is a failure. If false, it makes the state unknown, since the URL
+      may be wrong.
     """
 
     server: ProbeServer

@@ -44,7 +44,7 @@ class BlackoutTimes(Protocol):
         ...
 
     def describe(self, moment: datetime, zone: ZoneInfo) -> str:
-        """Describe this source of blackouts, and which of its periods covers ``moment``."""
+        """Describe this source of blackouts and the period in it that covers ``moment``."""
         ...
 
 
@@ -121,7 +121,7 @@ class BlackoutWindow(Value):
         return f"{days} ({name})" if name else str(days)
 
     def _start_days(self, day: date, now: time) -> list[date]:
-        """Return the days on which a daily window that covers this local time may have started."""
+        """Return the possible start days of a daily window that covers this local time."""
         daily = self.daily
         if daily is None:
             return [day]

@@ -190,7 +190,7 @@ def _check(calendar: Any, now: datetime) -> None:
         for rule in _as_list(event.get("RRULE")):
             _check_rule(rule, event["DTSTART"].dt)
     if sum(_count_repetitions(event, now) for event in events) > MAX_REPETITIONS:
-        raise ValueError("the events repeat too often: use a later start date, or repeat them at most daily")
+        raise ValueError("the events repeat too often: give them a later start date, or repeat them at most daily")
 
 
 def _check_event(event: Any) -> None:

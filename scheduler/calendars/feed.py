@@ -86,7 +86,7 @@ class CalendarFeed(Struct, eq=False):
         return f"ical {self.name}"
 
     def ending_early(self, moment: datetime, zone: ZoneInfo) -> str:
-        """Describe the first event that ends a minute before a quarter hour, such as 13:59; empty if none does."""
+        """Describe the first event that ends a minute before a quarter hour (13:59, say), or return an empty string."""
         event = self._current_events().ending_early(moment, zone)
         return f"{event.name or 'an event'} ends at {event.end.astimezone(zone):%H:%M on %a %Y-%m-%d}" if event else ""
 
@@ -117,7 +117,7 @@ class CalendarFeed(Struct, eq=False):
             return fetched.events
         error = fetch.error or f"no response within {ANSWER_TIMEOUT:g} s"
         if age is not None:
-            error += f"; the last copy is {span(age)} old and valid for {span(self.max_age)}"
+            error += f"; the last copy is {span(age)} old, but a copy is only valid for {span(self.max_age)}"
         raise CalendarError(f"{error}; no faults start until the calendar can be read")
 
     def _age(self, fetched: FetchedCalendar) -> timedelta:
@@ -204,7 +204,7 @@ class Fetch(Struct):
 class CalendarCopy(Value):
     """A calendar cached on disk: one line with the fetch time, followed by the file's contents.
 
-    The cache only saves a fetch after a restart, so errors are logged or ignored.
+    The cache's only purpose is to avoid a fetch after a restart, so errors are logged or ignored.
     """
 
     file: Path

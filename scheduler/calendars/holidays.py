@@ -151,13 +151,13 @@ def _holidays_by_date(public_holidays: PublicHolidays, year: int) -> Mapping[dat
     update = "" if is_in_tables else "update the holidays library, or "
     raise CalendarError(
         f"{public_holidays}: the holidays of {year} are unknown (data covers {tables.start_year} to "
-        f"{tables.end_year}); {update}list the days under days or dates"
+        f"{tables.end_year}); {update}list the holidays under `days` or `dates`"
     )
 
 
 @lru_cache(maxsize=256)
 def _load_holidays(public_holidays: PublicHolidays, year: int) -> Mapping[date, str]:
-    """Load a year's holidays from the ``holidays`` library. The result is empty if it has no data for that year."""
+    """Load a year's holidays from the ``holidays`` library. The result is empty if the library lacks that year."""
     import holidays
 
     subdivision = public_holidays.subdivision or None
@@ -177,7 +177,7 @@ def find_holidays_mistake(public_holidays: PublicHolidays) -> tuple[str, str, st
     if public_holidays.country not in countries:
         message = f"{public_holidays.country!r} is not a country with known holidays"
         suggestion = _suggest_country(public_holidays.country, countries)
-        return "country", message, suggestion or "use its ISO code, such as DE"
+        return "country", message, suggestion or "use an ISO country code, such as DE"
     try:
         tables = holidays.country_holidays(public_holidays.country)
     except NotImplementedError as error:
@@ -193,7 +193,7 @@ def find_holidays_mistake(public_holidays: PublicHolidays) -> tuple[str, str, st
             return "categories", message, suggest_or_list(category, known)
     if not _load_holidays(public_holidays, tables.end_year):
         message = f"the current holidays of {public_holidays.country} are unknown"
-        return "country", message, "remove it, or list the days under days or dates"
+        return "country", message, "remove the country, or list its holidays under `days` or `dates`"
     return "", "", ""
 
 

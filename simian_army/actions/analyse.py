@@ -1,4 +1,4 @@
-"""Record the analysis of a failed run, which allows faults and releases on the affected workloads again."""
+"""Record the analysis of a failed run, which unblocks faults and releases for the affected workloads."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def record_analysis(context: Context, run: Run, causes: Sequence[CauseRow], note
 
 
 def blocking_faults(context: Context) -> list[Attempt]:
-    """Return the faults from failed runs that block further faults on their workloads until the run is analysed."""
+    """Return the faults whose workloads are blocked from further faults until their failed run is analysed."""
     return [attempt for attempt in context.ledger.attempts(context.clock.now()) if attempt.stopped]
 
 

@@ -44,7 +44,7 @@ def halt_cluster_agent(loaded: LoadedConfig, reason: str) -> ClusterHalt:
         with closing(_connect(loaded)) as port:
             with suppress(Forbidden):  # halting the wrong cluster does less harm than failing to halt the right one
                 if expected and (found := port.cluster_uid()) != expected:
-                    raise WrongPlace(f"the context leads to cluster {found}, but cluster_uid is {expected}")
+                    raise WrongPlace(f"the context points to cluster {found}, but cluster_uid is {expected}")
             port.set(halt.namespace, halt.configmap, reason)
             with suppress(SimianError):
                 return ClusterHalt(configmap, has_agent=bool(_lease_holder(loaded, port)))
@@ -70,7 +70,7 @@ def revert_doubt(context: Context) -> str:
     """Explain why a revert from this machine may miss the faults of an agent that has its own ledger.
 
     Return an empty string if there is no such risk. Without the agent's ledger, the only complete list of active faults
-    is the watchdog's records, which are signed with the fleet key.
+    is in the watchdog's records, which are signed with the fleet key.
     """
     try:
         if not (agent := agent_with_other_ledger(context)):

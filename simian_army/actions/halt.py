@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 class Halted(Value):
     """The result of halting the fleet.
 
-    The halt is recorded in the ledger as ``event``. If that fails with ``ledger_error``, the halt file is used instead.
+    The halt is recorded in the ledger as ``event``. If that fails, the halt file is used instead, and ``ledger_error``
+    gives the reason.
 
     ``doubt`` explains why an agent may not see the halt. ``cluster_only`` is True if only the ConfigMap could be
     written.
@@ -76,7 +77,7 @@ def _doubt(context: Context) -> str:
 
 
 class Resumed(Value):
-    """The result of resuming a fleet: where halts were ``lifted``, any errors, and the halts still ``left``."""
+    """The result of resuming a fleet: the sources whose halts were lifted, any errors, and the remaining halts."""
 
     was_halted: bool
     lifted: Sequence[str]

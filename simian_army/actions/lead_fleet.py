@@ -24,7 +24,7 @@ LAST_REVERTS = 30.0  # seconds that a command waits for its last reverts
 
 
 class Leadership(Struct):
-    """Counts the faults ``taken_over`` from earlier processes, and those ``not_reverted`` when this command ends."""
+    """Counts the faults that this command took over from earlier processes, and those that it could not revert."""
 
     taken_over: int = 0
     not_reverted: int = 0
@@ -34,9 +34,8 @@ class Leadership(Struct):
 def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator[Leadership]:
     """Take the leader lease, clean up after earlier crashes, and serve `simian revert` requests.
 
-    All faults are reverted on exit.
-
-    A dry run does none of this: it changes nothing, so it can run alongside an agent.
+    All faults are reverted on exit. A dry run skips all of these steps: it changes nothing, so it can run alongside an
+    agent.
 
     Raises:
         LeaseTaken: an agent has just taken the lease.

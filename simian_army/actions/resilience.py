@@ -46,8 +46,8 @@ class WorkloadTest(Struct):
         """Run the tests to completion, and return the run's events.
 
         Raises:
-            UsageError: the workload is unknown, or the agent has another configuration or does not respond.
-            Refused: another command leads the fleet. AgentGone: the agent ended during the tests.
+            UsageError: the workload is unknown, or the agent has a different configuration or does not respond.
+            Refused: another command leads the fleet. AgentGone: the agent stopped during the tests.
         """
         dry_run = self.dry_run or self.context.loaded.settings.dry_run
         with self._through_agent() if not dry_run and self._has_agent() else self._here(dry_run=dry_run) as run:

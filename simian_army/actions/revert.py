@@ -34,9 +34,9 @@ class Reverted(Value):
 
     ``held`` counts the faults that are still active, and ``ended`` has the last event of each fault that has ended.
 
-    ``doubts`` describes unreadable locations that may have more active faults. ``others`` are faults of other runs that
-    were also reverted, because no process was managing them. ``elsewhere`` has one message for each active fault in
-    another cluster, account or server.
+    ``doubts`` gives reasons why more faults may be active, such as a read failure or a refusal by the agent.
+    ``others`` are faults of other runs that were also reverted, because no process was managing them. ``elsewhere`` has
+    one message for each active fault in another cluster, account or server.
     """
 
     held: int
@@ -74,7 +74,7 @@ def revert_faults(context: Context, run: str, reason: str, *, by_agent: bool) ->
 def nothing_held(run: str) -> NothingHeld:
     """Return the error for a run that has nothing to revert."""
     return NothingHeld(
-        f"run {run} has no active fault; `{simian('status')}` lists active faults, and `{simian('audit')}` all runs"
+        f"run {run} has no active fault; `{simian('status')}` lists active faults, `{simian('audit')}` lists all runs"
     )
 
 
@@ -129,7 +129,7 @@ def _ask_agent(context: Context, run: str, reason: str) -> Reverted:
 
 
 def ends_after(context: Context, run: str, start: int) -> list[AuditEvent]:
-    """Return the last event of each fault that ended after the event number ``start``."""
+    """Return the last event of each fault that ended after the event with sequence number ``start``."""
     events = context.ledger.query(run=run, after=start)
     return list({(event.run, event.target): event for event in events if event.phase in ENDS and event.target}.values())
 
@@ -165,8 +165,8 @@ def _has_events(context: Context, run: str, start: int) -> bool:
 class LeftWithoutLedger(Value):
     """The result of a revert without the ledger.
 
-    ``left`` are the faults that were not reverted, ``doubts`` the locations that could not be read, and ``unwritten``
-    the errors from recording the reverts.
+    ``left`` are the faults that were not reverted, ``doubts`` describes read failures and old marks that need an
+    operator's decision, and ``unwritten`` has the errors from recording the reverts.
     """
 
     left: Sequence[RevertedFault]

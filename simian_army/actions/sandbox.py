@@ -108,14 +108,14 @@ def open_sandbox() -> Iterator[Sandbox]:
                 context=CONTEXT, cluster=cluster.url, uid=uid, proxies=proxies.url, shop=proxies.front
             )
         except OSError as error:
-            raise UsageError(f"the files of the sandbox cannot be written: {error}; set TMPDIR to a folder") from error
+            raise UsageError(f"cannot write the sandbox files: {error}; set TMPDIR to a writable directory") from error
         with _only_kubeconfig(sandbox.kubeconfig):
             yield sandbox
 
 
 @contextmanager
 def watchdog_in_thread(loaded: LoadedConfig) -> Iterator[None]:
-    """Run the watchdog in this process. A separate process would keep trying to reach a sandbox that was killed."""
+    """Run the watchdog in a thread, because a separate process would keep trying to reach a killed sandbox."""
     with run_watchdog(loaded, until_idle=False) as watchdog, ThreadPoolExecutor(1) as thread:
         thread.submit(watchdog.run)
         try:

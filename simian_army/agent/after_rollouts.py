@@ -1,7 +1,7 @@
 """Run monkeys with ``schedule: {after: rollout}`` once a workload has settled on a new revision.
 
-A revision is new if the rollout created it, or if it was previously rolled back before the monkey could run on it.
-Returning to an earlier revision does not count, and neither does a revision created by one of our faults.
+A revision is new if the rollout created it, or if its previous rollout was rolled back before the monkey could run. Any
+other return to an earlier revision does not count, and neither does a revision created by one of our faults.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ LONGEST_ROLLOUT = timedelta(hours=1)
 
 
 class AfterRollouts(Struct):
-    """Runs monkeys after completed rollouts; each ``run_once`` call checks once. Create one per term as leader.
+    """Runs monkeys after completed rollouts; ``run_once`` polls for them. Create one instance per term as leader.
 
     - ``schedules``: the ``after: rollout`` schedules, by monkey name. ``zone`` is the time zone of their windows.
     - ``_rolling``: the uids of workloads that have not settled on their new revision yet.

@@ -86,12 +86,12 @@ class Agent(Struct):
     - ``make_trigger`` creates the scheduler's trigger, which calls ``fire``, ``skip`` and ``failed``.
     - ``make_approval_watcher`` creates the task that injects pending faults once they are approved.
     - ``entry_for_step`` returns the monkey for a game day step, given the step's JSON from a request.
-    - ``settings`` is the configuration that a command must match to request a run.
+    - ``settings`` is the configuration that a command must also have in order to request a run.
     - ``search_ahead`` prefetches the candidate targets for upcoming runs.
     - ``make_immune_system`` makes the task that monitors workloads after faults and rollouts; None if it is off.
     - ``make_rollout_watcher`` makes the task that runs monkeys after rollouts; None if no monkey uses it.
     - ``make_announcer`` makes the task that notifies owners before runs; None if no monkey uses it.
-    - ``game_days`` runs GameDay objects; None if they are off.
+    - ``game_days`` runs GameDay objects; None if that feature is off.
     - ``audience``: the recipients of notifications.
     - ``why_stopping`` is the reason recorded for the faults that are reverted when ``stopping`` is set.
     """
@@ -145,7 +145,7 @@ class Agent(Struct):
         return len(still_held)
 
     def _stand_by(self) -> datetime | None:
-        """Wait for the leader lease. Return the earliest time when it may have been acquired, or None on shutdown."""
+        """Wait for the leader lease. Return when the successful attempt to acquire it began, or None on shutdown."""
         context, logged = self.context, set[bool]()
         # Read first: commands may see us as the leader, and send requests, before try_acquire() returns.
         tried_at = context.clock.now()

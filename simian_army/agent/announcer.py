@@ -64,9 +64,9 @@ class Announcer(Struct):
     """Announces upcoming runs on each call of ``run_once``. Create a new instance for each term as leader.
 
     - ``upcoming``: yields a monkey's scheduled run times after a given time. ``zone`` is the fleet's time zone.
-    - ``_decided``: the runs that need no announcement any more, by monkey and time.
+    - ``_decided``: the runs that no longer need an announcement, by monkey and time.
     - ``_problems``: why a run could not be announced yet.
-    - ``_told``: events for sent notifications that are not in the ledger yet.
+    - ``_told``: the events that record sent notifications and have not been written to the ledger yet.
     """
 
     agent: Agent
@@ -115,7 +115,7 @@ class Announcer(Struct):
             return True
         if at - now < length - min(MAX_DELAY, length / 2):
             reason = self._problems.pop((name, at), f"there was no leader {span(length)} before the run")
-            self._drop(run, f"its owners could not be notified in time: {reason}")
+            self._drop(run, f"the targets' owners could not be notified in time: {reason}")
             return True
         try:
             forecast = self._forecast(name, at)
@@ -151,7 +151,7 @@ class Announcer(Struct):
         raise PlatformError("this run cannot be forecast, because too many runs are scheduled before it")
 
     def _tell(self, run: Run, faults: Iterable[Fault]) -> Sequence[str]:
-        """Send one notification to each owner affected by these faults. Return the errors of any that failed."""
+        """Send one notification to each owner affected by these faults. Return any delivery errors."""
         problems = dict[str, None]()
         for owners, owned in _by_owners(faults).items():
             event = self._event(run, owners, owned)
@@ -194,7 +194,7 @@ class Announcer(Struct):
 
 
 class AudienceGuard(Value):
-    """Deny faults that have no one to notify, so that another target is announced."""
+    """Deny a fault if no one would be notified of it, so that another target is chosen for the announcement."""
 
     name: ClassVar[str] = GUARD
     temporary: ClassVar[bool] = True

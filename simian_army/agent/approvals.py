@@ -36,7 +36,7 @@ GUARD = "approval"
 
 
 class ApprovalWatcher(Struct):
-    """Injects faults that are waiting for approval once they are approved, and denies them when they expire.
+    """Injects pending faults once they are approved, and denies those that are not approved in time.
 
     ``only`` limits the watcher to one run; empty means all runs. ``readers`` has each platform's approval reader, by
     platform name.

@@ -29,7 +29,7 @@ A restarted or replacement agent takes over within that time.
 
 
 class AgentWatch(Struct):
-    """Detects that the agent has stopped while a command waits for it. Times are in monotonic seconds."""
+    """Detects whether the agent stops while a command is waiting for it. Times are in monotonic seconds."""
 
     lease: Lease
     clock: Clock
@@ -56,8 +56,8 @@ class AgentWatch(Struct):
         self.missing_since = now if self.missing_since is None else self.missing_since
         if now - self.missing_since >= MISSED:
             raise AgentGone(
-                "the agent has stopped, and no other has taken over. The watchdog will revert any remaining faults; "
-                f"`{simian('status')}` shows them"
+                "the agent has stopped, and no other agent has taken over. "
+                f"The watchdog will revert any remaining faults; `{simian('status')}` shows them"
             )
 
 

@@ -1,4 +1,4 @@
-"""Check that a command and the agent agree on the settings that decide what is injected, before a run is accepted.
+"""Before a run is accepted, check that the command and the agent agree on the settings that affect faults.
 
 Both sides compute a digest of each such setting (`config/compared_settings.py`). The agent publishes its digests in the
 CONFIGURED event, and a command's request includes the digests that the command compared.
@@ -38,8 +38,8 @@ class ComparedSettings(Value):
         asked = RequestData.of(request).settings
         if asked is None and request.config != config:  # earlier versions send only the file's digest
             raise UsageError(
-                "the command comes from an earlier version, so the agent cannot verify that its configuration matches "
-                f"{self.file}: use the same version as the agent"
+                "the command comes from an earlier version, so the agent cannot verify that the command's "
+                f"configuration matches {self.file}: use the same version as the agent"
             )
         if different := self.different(asked) if asked is not None else []:
             raise other_settings(f"the agent is using {self.file}", different)

@@ -48,7 +48,7 @@ class FleetAccess(Value):
 
 
 def publish_config(fleet: FleetAccess, settings: ComparedSettings, *, by_command: bool = False) -> None:
-    """Publish the configuration that this process uses as leader. The process is an agent or a command like `once`."""
+    """Publish the configuration that this process uses as leader. The leader may be an agent or a command."""
     _publish(fleet, ConfigData(settings=settings.digests, by_command=by_command))
 
 
@@ -73,8 +73,9 @@ class ConfigInForce(Value):
 
     - ``file``: its path on the agent's machine. ``since``: when the agent loaded it.
     - ``dry_run``: the agent injects nothing. ``by_command``: the leader is a standalone command, not an agent.
-    - ``is_this_file``: all values are the same. ``different``: the keys that differ and decide what is injected.
-    - ``refused``: why the agent rejected a newer version of its file; empty if it has the latest.
+    - ``is_this_file``: all values are the same. ``different``: the differing keys that affect which faults are
+      injected.
+    - ``refused``: why the agent rejected a newer version of its file; empty if it uses the latest version.
     - ``decided``: when the agent last loaded or rejected a version.
     """
 
@@ -166,7 +167,7 @@ def config_in_force(fleet: FleetAccess, holder: Mapping[str, Any]) -> ConfigInFo
 def other_configuration(fleet: FleetAccess) -> str:
     """Describe the running agent's configuration if it is known to differ from ours, or return an empty string.
 
-    Unlike ``find_leader``, this does not wait to see the lease renewed.
+    Unlike ``find_leader``, this function does not wait for the lease to be renewed.
     """
     with suppress(SimianError, ValueError):
         holder = fleet.lease.holder()
@@ -192,7 +193,7 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
         config = _after_takeover(fleet, agent.holder)
     if config is None:
         raise UsageError(
-            f"{agent.name} leads this fleet, but does not publish its configuration, so it is probably an earlier "
+            f"{agent.name} leads this fleet, but does not publish its configuration, so it probably runs an earlier "
             "version. Restart it with this version, or add --dry-run"
         )
     if config.by_command:

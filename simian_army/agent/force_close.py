@@ -69,7 +69,7 @@ class ForceClose(Value):
         kind = self.fault_holder.context.kinds.get(fault.kind)
         platform = self.platforms.get(fault.target.platform)
         if kind is None or platform is None:
-            yield f"the fault {fault.kind} or its platform {fault.target.platform} is not available: check manually"
+            yield f"fault kind {fault.kind} or platform {fault.target.platform} is not available: check manually"
             return
         yield from leftovers(kind, platform, fault, event.run)
 

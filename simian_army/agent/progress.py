@@ -1,4 +1,4 @@
-"""Derive from a workload's status how far its rollout has progressed."""
+"""Determine the progress of a rollout from its workload's status."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def progress_of(kind: str, workload: Json) -> Progress:
 
 
 def argo_progress(status: Json) -> Progress:
-    """Return the progress of an Argo Rollout. A pause is part of its plan, so it never counts as unfinished."""
+    """Return the progress of an Argo Rollout. Pauses are planned, so the rollout never counts as unfinished."""
     total, updated, ready = (status.get(field) or 0 for field in _COUNTS)
     # A blue-green Rollout counts only the ready pods behind its active Service.
     is_active = status.get("currentPodHash") in (status.get("stableRS"), at(status, "blueGreen.activeSelector"))

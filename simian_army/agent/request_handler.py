@@ -35,7 +35,7 @@ STOP_TIMEOUT = 5.0
 
 
 class RequestHandler(Value):
-    """Handles one request at a time and writes the response. A failed request is rejected with the reason."""
+    """Handles one request at a time and writes the response. If a request fails, the response gives the reason."""
 
     recovery: Recovery
     force_closer: ForceClose
@@ -109,7 +109,7 @@ class RequestReader(Struct):
         """Respond to requests that the previous leader left unanswered. Call this once, after crash recovery.
 
         A request is not executed if it predates ``leader_since``, or if the command that sent it has stopped waiting.
-        Revert requests are the exception: however old, they are executed if an earlier fault is still active.
+        Revert requests are the exception: however old, they are executed if a fault that predates them is still active.
 
         Raises:
             LedgerError: the ledger cannot be read.

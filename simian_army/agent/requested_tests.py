@@ -21,7 +21,7 @@ _KINDS = ("deployment", "rollout", "statefulset", "daemonset")
 def entry_for_test(
     kinds: FaultKinds, workload: str = "", params: Json = NOTHING, seconds: float = 0.0
 ) -> ConfiguredMonkey:
-    """Return a monkey that tests a workload, named as in ``shop/web`` or ``rollout shop/web``, within ``seconds``.
+    """Return a monkey that tests ``workload`` (such as ``shop/web`` or ``rollout shop/web``) within ``seconds``.
 
     Raises:
         UsageError: no cluster is configured.

@@ -1,4 +1,4 @@
-"""Read the current revision of each Deployment, StatefulSet, DaemonSet and Argo Rollout, and what it runs."""
+"""Read the current revision and images of each Deployment, StatefulSet, DaemonSet and Argo Rollout."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Release(Value):
     """The software that one revision of a workload runs.
 
     - ``revision``: the revision number, or for a StatefulSet the name of its ControllerRevision.
-    - ``images``: by container. ``commit``: the commit named in the annotations, or empty.
+    - ``images``: the image of each container. ``commit``: the commit named in the annotations, or empty.
     - ``pod_hash``: the hash that identifies the revision in an Argo Rollout's status.
     """
 
@@ -104,8 +104,8 @@ class RevisionReader(Struct):
     - ``optional``: which of the workload kinds in ``OPTIONAL`` to read. ``left_out`` has the last error for each
       unreadable kind.
     - ``commit_annotations``: the annotations that may hold a release's commit.
-    - ``_releases``: a cache of ReplicaSets and ControllerRevisions, by kind and uid. They are listed again only when
-      the workload's state changes.
+    - ``_releases``: a cache of ReplicaSets and ControllerRevisions, by kind and uid. A workload's entries are refreshed
+      only when its state changes.
     """
 
     cluster: Kubernetes
@@ -128,7 +128,7 @@ class RevisionReader(Struct):
         return found
 
     def read_again_after(self, seconds: float) -> Sequence[Revision]:
-        """Return the last result of ``read``, or read again if it is older than ``seconds``.
+        """Return the last result of ``read``, or read again if that result is older than ``seconds``.
 
         Raises:
             PlatformError: the Deployments or StatefulSets cannot be listed.

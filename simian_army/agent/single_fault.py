@@ -56,7 +56,7 @@ class SingleFaultMonkey(Value):
         return group_pace_of(self.monkey)(members)
 
     def propose(self, candidates: Sequence[Target], rng: Random) -> Iterable[Fault | Finding]:
-        """Yield the wrapped monkey's proposals that have a fault, or an alternative, of this kind."""
+        """Yield the wrapped monkey's proposals whose main or alternative fault is of this kind."""
         for proposal in self.monkey.propose(candidates, rng):
             if isinstance(proposal, Fault):
                 faults = [fault for fault in (proposal, *proposal.instead) if fault.kind == self.kind]

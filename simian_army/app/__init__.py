@@ -1,1 +1,1 @@
-"""Builds the application from the configuration. Each module wires up the package or feature it is named after."""
+"""Build the application from the configuration. Each module wires up the package or feature it is named after."""

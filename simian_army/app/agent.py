@@ -52,7 +52,7 @@ def _trigger(monkeys: Monkeys, agent: Agent) -> Trigger:
 def _runs_after_rollouts(
     settings: Settings, monkeys: Monkeys, workloads: RevisionReader | None
 ) -> Callable[[Agent], AfterRollouts] | None:
-    """Return a factory for the rollout watcher, called on becoming leader; None if no monkey runs after rollouts."""
+    """Return a factory that creates the rollout watcher for each term as leader; None if no monkey needs one."""
     schedules = monkeys.after_rollouts
     if not schedules or not workloads:
         return None

@@ -1,4 +1,4 @@
-"""Build the guard `blackout` from the configured windows and calendars."""
+"""Build the `blackout` guard from the configured windows and calendars."""
 
 from __future__ import annotations
 

@@ -107,7 +107,7 @@ def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -
 
 
 def _recovery(key: bytes, engine: Engine, platforms: Mapping[str, Platform], records: RecordStore) -> Recovery:
-    """Return the crash recovery component, which finds faults left by a dead process so that they are reverted."""
+    """Return the crash recovery component, which finds the faults that a dead process left active."""
     context, fault_holder = engine.context, engine.fault_holder
     orphans = Orphans(context, fault_holder, WarningWriter(context.ledger, context.event_factory, context.clock))
     record_scan = RecordScan(SignedRecords(key, context.fleet, records, context.clock), orphans)
@@ -125,7 +125,7 @@ def _health(platforms: Mapping[str, Platform], target: Target) -> Health:
 
 
 def _groups_health(platforms: Mapping[str, Platform]) -> Callable[[str, Sequence[str]], Mapping[str, Health]]:
-    """Return a function that reads the health of groups by platform and name."""
+    """Return a function that reads the health of groups, given a platform name and the group names."""
     surveys = {name: survey_of(platform) for name, platform in platforms.items()}
 
     def groups_health(platform: str, groups: Sequence[str]) -> Mapping[str, Health]:

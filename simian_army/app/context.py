@@ -43,7 +43,7 @@ class Context(Value):
     """The resources that commands share.
 
     - ``spool`` buffers events while the ledger is unreachable.
-    - ``listeners`` are called with every event of this process. More can be added.
+    - ``listeners`` are called with every event that this process writes. More can be added.
     """
 
     loaded: LoadedConfig
@@ -67,7 +67,7 @@ class Context(Value):
 
     @property
     def day_locks(self) -> DayLocks:
-        """The locks that show which game days a process is currently running."""
+        """The locks that show which game days are currently being run by some process."""
         settings, file = self.loaded.settings, local_ledger_path(self.loaded)
         url = settings.ledger.get_secret_value()
         return day_locks_of(settings.fleet, url, file, self.event_factory.actor, self.clock)
@@ -136,7 +136,7 @@ def open_context(
     trust: bool = True,
     acting: str = "",
 ) -> Iterator[Context]:
-    """Open the ledger (the database of events) and yield a ``Context`` with it. The ledger is closed on exit.
+    """Open the ledger (the database of events) and yield a ``Context`` that uses it. The ledger is closed on exit.
 
     - ``listener`` is called with every event that is written through this context.
     - ``trust=False`` opens the ledger even if its last row was not signed with the fleet's key. Use this to verify a
@@ -229,8 +229,8 @@ def _ledger_place(loaded: LoadedConfig) -> tuple[str, Path]:
 def parse_ledger_url(loaded: LoadedConfig, url: str) -> tuple[str, Path] | None:
     """Return a ledger's full URL and the base path for its local files, or None if the URL is not a ledger URL.
 
-    A relative SQLite path is resolved against the configuration's directory. For PostgreSQL, the base path is the
-    fleet's name in that directory.
+    A relative SQLite path is resolved against the configuration's directory. For PostgreSQL, the base path is that
+    directory joined with the fleet's name.
     """
     folder = loaded.file.parent
     if url.startswith(SQLITE) and url not in (SQLITE, f"{SQLITE}:memory:"):

@@ -58,7 +58,7 @@ def read_coverage(fleet: Fleet) -> Coverage:
     """Return the state of every test and fault on every workload.
 
     On Kubernetes, the workloads are those in the configured namespaces. On other platforms, they are the groups that a
-    monkey finds. Locations that cannot be read are listed in ``gaps``.
+    monkey finds. Namespaces, regions and platforms that cannot be read are listed in ``gaps``.
 
     Raises:
         PlatformError: no platform could be read.
@@ -92,7 +92,7 @@ def _cluster_uid(fleet: Fleet) -> str:
 
 
 def _find_workloads(fleet: Fleet) -> tuple[Iterable[Target], list[str]]:
-    """Return one target for each workload, and the locations that could not be read."""
+    """Return one target for each workload, and the namespaces, regions or platforms that could not be read."""
     searches: list[Callable[[], tuple[list[Target], list[str]]]] = [
         entry.search for entry in fleet.entries.values() if entry.monkey.needs.faults and not _on_kubernetes(entry)
     ]
@@ -238,7 +238,7 @@ class _Table(Value):
         return ask_guard(guard, self._scene(use, "", kind, target))
 
     def _cell_without_result(self, faults: Sequence[_ConfiguredFault], consent: Verdict, candidate: _Candidate) -> Cell:
-        """Explain why a fault has never run on a workload. ``faults`` has an entry per monkey that may inject it."""
+        """Explain why a fault has never run on a workload. ``faults`` has one entry per monkey with that fault."""
         if not faults:
             return Cell("never run", "no monkey selects this workload" if consent.allowed else consent.reason)
         cells = [self._why_not_run(fault, candidate) for fault in faults]

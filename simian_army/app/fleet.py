@@ -82,7 +82,7 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
     ``dry_run`` forces a dry run regardless of the configuration. ``stopping`` is set when the process shuts down.
 
     Raises:
-        ConfigError, PluginError: something cannot be used as configured.
+        ConfigError, PluginError: a platform, monkey or other component cannot be used as configured.
     """
     loaded, clock, settings = context.loaded, context.clock, context.loaded.settings
     with ExitStack() as closing:

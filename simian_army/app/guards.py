@@ -137,7 +137,7 @@ def configured_identities(settings: Settings) -> dict[str, frozenset[str]]:
 
 
 def _consent_labels(safety: Safety) -> tuple[ForeignLabel, ...]:
-    """Return the labels and annotations of other tools that count as an opt-in."""
+    """Return other tools' labels and annotations that count as an opt-in."""
     return tuple(
         ForeignLabel(label.key, label.value, label.faults, bool(label.annotation), label.on_workload)
         for label in safety.opt_in.also

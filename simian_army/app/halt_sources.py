@@ -1,4 +1,4 @@
-"""Build the sources that can halt the fleet: the ledger, a file, and in a cluster a ConfigMap and the namespaces."""
+"""Build the sources that can halt the fleet: the ledger, a file and, in a cluster, a ConfigMap and namespaces."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def open_halts(
 ) -> Iterator[HaltReader]:
     """Open the fleet's halt sources, for a command that does not build the application.
 
-    Without a ``context`` the ledger is opened here; if it is down, the other sources still work.
+    Without a ``context`` the ledger is opened here; if the ledger is down, the other sources still work.
     """
     with ExitStack() as closing:
         ledger_source: HaltSource

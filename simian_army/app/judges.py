@@ -45,7 +45,7 @@ def comparisons(factory: ProbeFactory) -> dict[str, ComparisonSettings]:
 def comparison_settings(
     factory: ProbeFactory, key: str, section: JudgeSection, planned: timedelta
 ) -> ComparisonSettings:
-    """Return the comparison settings for the section at configuration ``key``, to run for the ``planned`` duration."""
+    """Return the settings for a comparison that lasts ``planned``. ``key`` locates ``section`` in the configuration."""
     return ComparisonSettings(
         source=_metric_source(factory, key, section),
         clock=factory.clock,

@@ -68,7 +68,7 @@ def _start_writer(fleet: str, platform: Kubernetes, clock: Clock, read_run: Read
 
 @contextmanager
 def telling_reverts(loaded: LoadedConfig, platforms: Mapping[str, Platform], clock: Clock) -> Iterator[TellRevert]:
-    """Yield a function that writes Kubernetes Events for reverts, in a process without a ledger."""
+    """Yield a function that writes Kubernetes Events for reverts, for use in a process without a ledger."""
     kubernetes = kubernetes_of(platforms)
     if kubernetes is None:
         yield lambda _run, _fault, _deadline, _why: None

@@ -1,4 +1,4 @@
-"""Build the configured fault limits: how many, how widely, how often and on which days."""
+"""Build the configured fault limits: how many faults, on which targets, how often and on which days."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ def segments(settings: Settings) -> dict[str, Segment]:
 
 
 def stage_tracker(settings: Settings, ledger: Ledger) -> StageTracker:
-    """Return the tracker for ``stages``, which let a monkey select more targets as its runs pass."""
+    """Return the tracker for ``stages``, which let a monkey select more targets after successful runs."""
     configured = {monkey.name: monkey.stages.as_value(Stages) for monkey in settings.monkeys if monkey.stages}
     return StageTracker(ledger, configured, cluster_uid=settings.platforms.cluster_uid)
 
 
 def due_after(settings: Settings, ledger: Ledger) -> DueAfter:
-    """Return the rule that prefers groups which have gone a long time without a fault."""
+    """Return the rule that prefers groups that have gone a long time without a fault."""
     configured = {monkey.name: monkey.budget.due_after for monkey in settings.monkeys}
     by_monkey = {name: duration for name, duration in configured.items() if duration is not None}
     cluster_uid = settings.platforms.cluster_uid

@@ -58,7 +58,7 @@ def start_monitoring(loaded: LoadedConfig, log: Listener, clock: Clock | None = 
 
 
 def _find_password(ledger: str) -> str:
-    """Return the password in the ledger URL. If the URL is invalid, all of it is treated as secret."""
+    """Return the password in the ledger URL. If the URL is invalid, the whole URL is treated as secret."""
     try:
         return parse_url(ledger).password
     except LedgerError:
@@ -98,7 +98,7 @@ class Monitoring:
             self.log(event)
 
     def _log_halt(self, event: AuditEvent) -> None:
-        """Log the event if it sets or lifts a halt, whichever process recorded it."""
+        """Log the event if it sets or lifts a halt, regardless of which process recorded it."""
         if event.phase in HALTS:
             self.log(event)
 
@@ -178,7 +178,7 @@ def _count_coverage(fleet: Fleet) -> CoverageCounts | None:
 
 
 def open_monitoring_socket(loaded: LoadedConfig) -> socket.socket | None:
-    """Open the socket for metrics and health checks; None if it is disabled or the default address is unavailable.
+    """Open the socket for metrics and health checks; None if they are disabled or the default address is unavailable.
 
     Raises:
         ConfigError: an explicitly configured address cannot be used.
@@ -193,7 +193,7 @@ def open_monitoring_socket(loaded: LoadedConfig) -> socket.socket | None:
     except OSError as error:
         problem = f"cannot listen on {section.listen}: {os.strerror(error.errno) if error.errno else error}"
         if "listen" in section.model_fields_set:
-            hint = 'choose another address, or disable it with listen: ""'
+            hint = 'choose another address, or disable the metrics server with listen: ""'
             raise ConfigError([loaded.mistake("observe.listen", problem, hint)]) from error
         warn("no metrics", why=f"{problem}; set observe.listen to another address")
         return None

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 def load_monkeys(loaded: LoadedConfig, seed: str, kinds: FaultKinds, platforms: Mapping[str, Platform]) -> Monkeys:
     """Load every configured monkey.
 
-    A monkey that fails to load is disabled instead of stopping the process, which may still have faults to revert.
+    A monkey that fails to load is disabled. The process keeps running, because it may still have faults to revert.
 
     Raises:
         ConfigError: a monkey selects by a property that its targets do not have.
@@ -164,9 +164,9 @@ def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
         if entry is None or entry.pace is None:
             continue
         problem = pacing.find_conflict(section.name, entry.pace)
-        hint = "use a longer mean, or a more frequent schedule"
+        hint = "use a longer mean interval, or a more frequent schedule"
         if entry.group_pace(()) is not None:
-            problem, hint = "its targets set their own frequency (with.labels)", "remove one of the two"
+            problem, hint = "its targets set their own frequency (with.labels)", "remove each_group or with.labels"
         if problem:
             mistakes.append(loaded.mistake(f"monkeys[{number}].each_group", problem, hint))
     if mistakes:

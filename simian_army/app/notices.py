@@ -77,7 +77,7 @@ class MissingNotifier(Value):
     error: str
 
     def send(self, notice: Notice) -> None:
-        """Fail with the reason that the notifier could not be loaded."""
+        """Raise an error that explains why the notifier could not be loaded."""
         problem = f"the notifier {self.name} cannot be loaded, so {notice.title!r} was not sent"
         raise PluginError(f"{problem}: {self.error}")
 

@@ -1,4 +1,4 @@
-"""Connect the configured platforms, or start the embedded ones, and load the faults that run on them."""
+"""Connect to the configured platforms, or start the embedded ones, and load the faults that run on them."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class ConnectedPlatforms(Value):
 def connect(
     loaded: LoadedConfig, clock: Clock, closing: ExitStack, time_left: Callable[[], float] = lambda: float("inf")
 ) -> ConnectedPlatforms:
-    """Connect every configured platform, and register its cleanup with ``closing``.
+    """Connect to every configured platform, and register its cleanup with ``closing``.
 
     ``time_left`` returns how many more seconds a platform may spend on a change that takes many requests.
 
@@ -90,7 +90,7 @@ def load_faults(platforms: Mapping[str, Platform]) -> FaultKinds:
 
 
 class _Connector(Value):
-    """Connects the platforms in turn. Each method imports its SDK lazily, because the imports are slow."""
+    """Connects to each platform in turn. Each method imports its SDK lazily, because the imports are slow."""
 
     loaded: LoadedConfig
     clock: Clock
@@ -111,7 +111,7 @@ class _Connector(Value):
         platform = Kubernetes.connect(cluster_settings(self.loaded, url), self.clock, self.time_left)
         self.closing.callback(platform.close)
         if section.server and not is_same_server(platform.client.host, section.server):
-            problem = f"context {section.context} leads to {platform.client.host}, not to {section.server}"
+            problem = f"context {section.context} points to {platform.client.host}, not to {section.server}"
             hint = "use a context for that server, or change this setting if the context is correct"
             raise ConfigError([self.loaded.mistake("platforms.kubernetes.server", problem, hint)])
         return platform
@@ -152,7 +152,7 @@ class _Connector(Value):
 
 
 def command_builder(settings: Settings) -> CommandBuilder:
-    """Return the object that builds the shell commands that we suggest for resolving a guard's denial."""
+    """Return the builder for the shell commands that are suggested when a guard denies a fault."""
     toxiproxy = settings.platforms.toxiproxy
     return CommandBuilder(toxiproxy.opt_in if toxiproxy else ())
 
@@ -167,5 +167,5 @@ def describe_unsearched(settings: Settings) -> str:
             reasons.append(
                 f"only these namespaces are searched (platforms.kubernetes.namespaces): {', '.join(namespaces)}"
             )
-        reasons.append("only running pods and their workloads are found")
+        reasons.append("only running pods and their workloads can be found")
     return "; ".join(reasons)

@@ -94,7 +94,7 @@ class ProbeFactory(Value):
         return WebPageProbe(server, section.status, section.contains, within, silence_is_bad=True)
 
     def server(self, name: str) -> ProbeServer:
-        """Return the client for a probe's server. It picks up rotated credentials on each request."""
+        """Return the client for a probe's server. The client picks up rotated credentials on each request."""
         sections = self.sections(self.reader.loaded)
         section = sections[name]
         first = next(key for key, other in sections.items() if _login(other) == _login(section))

@@ -45,8 +45,8 @@ def watchdog_client(
 ) -> WatchdogClient:
     """Return the agent's client for the watchdog.
 
-    Outside a cluster, the first fault that needs a revert starts a watchdog, with ``start_watchdog`` or as a separate
-    process. In a cluster, the watchdog is a Deployment.
+    Outside a cluster, a watchdog is started for the first fault that will need reverting, either by calling
+    ``start_watchdog`` or as a separate process. In a cluster, the watchdog is a Deployment.
     """
     records = record_store(context.loaded, connected.platforms)
     if start_watchdog is None and isinstance(records, FileRecordStore):
@@ -77,7 +77,7 @@ def record_store(loaded: LoadedConfig, platforms: Mapping[str, Platform]) -> Sec
 def read_records(
     loaded: LoadedConfig, ledger: Ledger, clock: Clock, platforms: Mapping[str, Platform] | None = None
 ) -> WatchdogState:
-    """Read the watchdog's records: the faults that it is watching, and those it reverted while no agent ran.
+    """Read the watchdog's records: the faults that it is watching, and those it reverted while no agent was running.
 
     If the records are stored in a cluster and ``platforms`` is not given, this function connects to the cluster.
     """

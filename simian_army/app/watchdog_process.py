@@ -19,7 +19,7 @@ from simian_army.results.record import reverted_by_watchdog
 
 @contextmanager
 def run_watchdog(loaded: LoadedConfig, *, until_idle: bool, clock: Clock | None = None) -> Iterator[WatchdogService]:
-    """Connect the platforms, and yield the watchdog of this fleet; the caller runs it.
+    """Connect to the platforms, and yield this fleet's watchdog for the caller to run.
 
     Raises:
         UsageError: another watchdog is using the same directory.

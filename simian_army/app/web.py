@@ -52,7 +52,7 @@ def _sections(loaded: LoadedConfig) -> Mapping[str, ComparisonSection]:
 
 
 def open_agents_server(fleet: Fleet) -> AbstractContextManager[str]:
-    """Return a context that runs the agent's HTTP API. Both the leader and standby agents serve it."""
+    """Return a context that runs the agent's HTTP API. Standby agents serve the API too."""
     loaded, ledger, clock = fleet.context.loaded, fleet.context.ledger, fleet.context.clock
 
     def check(name: str, allow_new: bool) -> Readiness:  # noqa: FBT001 - as the route calls it

@@ -1,4 +1,4 @@
-"""Build the components that revert without a ledger, for `simian revert` during an outage and for `simian leave`."""
+"""Build the components that revert faults without a ledger, for `simian leave`, or `simian revert` in an outage."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def open_without_ledger(loaded: LoadedConfig, clock: Clock | None = None) -> Ite
 
 @contextmanager
 def open_uninstaller(loaded: LoadedConfig, clock: Clock | None = None) -> Iterator[Uninstaller]:
-    """Connect everything needed to uninstall the fleet from its cluster, without opening the ledger.
+    """Open the connections needed to uninstall the fleet from its cluster, without opening the ledger.
 
     Raises:
         ConfigError: the fleet has no objects in a cluster, or a platform cannot be used as configured.
@@ -122,7 +122,7 @@ def _ledgerless_revert(
 
 
 def _secret_backups(kubernetes: Kubernetes) -> list[LeftoverBackups]:
-    """Return a list containing the object that finds leftover Secret backups, which some faults create.
+    """Return the finder for Secret backups that faults have left behind, as a one-item list.
 
     If no configured fault changes Secrets, the list is empty: there are no backups, and no permission to list Secrets.
     """

@@ -45,12 +45,12 @@ def analyse(
 ) -> int:
     """Record the cause, fix and owner of a failed run, which unblocks faults and releases for its workload.
 
-    Until then, a workload that failed gets no more faults, and `simian ready` blocks its release. The command asks
+    Until the run is analysed, the workload gets no more faults, and `simian ready` blocks its release. The command asks
     "why?" up to five times, and for each cause asks for a remedy and its owner. `simian report --since` lists the
     remedies until you close them with --done.
     """
     if done and (file or template or not run):
-        raise UsageError("--done requires a run, and cannot be combined with --file or --template")
+        raise UsageError("--done requires a run ID, and cannot be combined with --file or --template")
     if reason and not done:
         raise UsageError("--reason records why a remedy is closed, so it requires --done NUMBER")
     if template:
@@ -77,7 +77,7 @@ def _record_analysis(context: Context, run: Run, whys: Sequence[Mapping[str, str
     still_stopped = {group_name(attempt): attempt.run for attempt in blocking_faults(context)}
     for group in groups:
         other = still_stopped.get(group)
-        output.say(f"  {group} {f'is still blocked by run {other}' if other else 'may get faults again'}")
+        output.say(f"  {group} {f'is still blocked by run {other}' if other else 'is eligible for faults again'}")
     if not groups:
         output.say("  this run did not block any workload")
     _print_remedies(context, run)

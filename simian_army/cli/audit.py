@@ -83,7 +83,7 @@ def audit(
     ] = "",
     since: Annotated[
         str,
-        typer.Option("--since", metavar="TIME", help="Show only events newer than a duration (2h, 1d) or an ISO time."),
+        typer.Option("--since", metavar="TIME", help="Show only events since an ISO time, or in the last 2h, 1d etc."),
     ] = "",
     last: Annotated[
         int | None,
@@ -91,7 +91,7 @@ def audit(
             "--last",
             metavar="NUMBER",
             min=1,
-            help=f"Show only this many of the newest events. Defaults to {SHOWN:,}, or to all with --json.",
+            help=f"Show only the newest NUMBER events. Defaults to {SHOWN:,}, or to all events with --json.",
         ),
     ] = None,
     as_json: AsJson = False,
@@ -118,10 +118,10 @@ def verify(
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,
 ) -> int:
-    """Check that no ledger event was changed or removed. If any was, print its number and exit with code 1.
+    """Check that no ledger event was changed or removed. Otherwise, print the event's number and exit with code 1.
 
-    A ledger that was rolled back to an older copy looks complete. To detect that, pass a hash that you stored
-    elsewhere.
+    A ledger that was rolled back to an older copy looks complete. To detect that, use --hash with a hash that you
+    stored elsewhere.
     """
     kept = [text.strip().lower() for text in hashes or ()]
     if wrong := next((text for text in kept if not HASH.fullmatch(text)), None):

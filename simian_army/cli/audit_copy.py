@@ -31,7 +31,7 @@ def copy(
 
     First stop the agent, and set `ledger` to the new URL. The old ledger is not changed, an interrupted copy leaves the
     new one empty, and the copy is verified. Exit code 1 means that the copy failed, or that the old ledger has been
-    tampered with; its events are then copied unchanged.
+    tampered with. In the latter case, its events are still copied, unchanged.
     """
     loaded = read_config(config)
     with open_earlier(loaded, source) as earlier, open_context(loaded) as context:
@@ -72,7 +72,7 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
     output.say(f"{events} copied and verified", "bold")
     output.say(
         "Every event in the new ledger has its original hash, and the hash chain is intact. Both ledgers end "
-        f"with number {head.seq}, hash {head.hash}."
+        f"with event {head.seq}, hash {head.hash}."
     )
     faults, groups = output.count(open_faults, "active fault"), output.count(stopped, "stopped group")
     output.say(f"The new ledger has {faults} and {groups}. The old one is unchanged.")

@@ -42,8 +42,8 @@ def check(
 ) -> int:
     """Check the configuration, ledger, connections, permissions and notifications. Nothing is changed.
 
-    Each line confirms a check or suggests a fix. A line marked ? flags a valid setting that may not do what you intend.
-    Exit code 1 means that problems were found.
+    Each line reports a passed check or suggests a fix. A line marked ? flags a valid setting that may not do what you
+    intend. Exit code 1 means that problems were found.
     """
     problems = granted = asked = 0
     with output.working("checking ..."):
@@ -71,7 +71,7 @@ def _checks(config: Path, *, notify: bool) -> Iterator[Evidence]:
     yield Evidence(holds=True, detail=f"mode: {'dry run, nothing is changed' if loaded.settings.dry_run else live}")
     for file in loaded.secrets:
         if file.exists() and file.stat().st_mode & 0o077:
-            yield Evidence(holds=False, detail=f"other users can read the secret {file}: chmod 600 {file}")
+            yield Evidence(holds=False, detail=f"other users can read the secret {file}: run `chmod 600 {file}`")
     with open_context(loaded) as context:
         context.ledger.check_writable()
         events = output.count(context.ledger.last_seq(), "event")
@@ -127,7 +127,7 @@ def _check_running_agent(context: Context) -> Iterator[Evidence]:
         detail = f"the agent {agent.name} uses another ledger, so commands with this configuration do not reach it"
         yield Evidence(holds=True, detail=detail, facts={ASKED: True})
     elif agent.config is None:
-        problem = "is an older version that does not report its configuration: restart it with this version"
+        problem = "runs an older version that does not report its configuration: restart it with this version"
         yield Evidence(holds=False, detail=f"the agent {agent.name} {problem}")
     elif not agent.config.by_command:
         is_used = not agent.config.different and not agent.config.refused

@@ -48,7 +48,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "console": "Open the web console, to view and stop active faults.",
         "halt": "Stop everything: revert all faults and block new ones.",
         "resume": "Lift the halt.",
-        "revert": "Revert the faults of one run, or of all runs, early.",
+        "revert": "Revert the active faults of one run or of all runs.",
         "analyse": "Record why a run failed, which unblocks its workload.",
         "leave": "Stop the fleet and remove its objects from the cluster.",
     },

@@ -91,7 +91,7 @@ def conform(
         Form | None,
         typer.Option(
             "--format",
-            help="The output format. By default, it is inferred from the output file's extension, or is a table.",
+            help="The output format. Defaults to the one that the output file's extension implies, or else to a table.",
         ),
     ] = None,
     file: Annotated[

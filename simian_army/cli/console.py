@@ -35,8 +35,8 @@ def console(
 ) -> None:
     """Open the web console, to view and stop active faults, and to check whether a fault caused an incident.
 
-    It listens only on this machine, and runs until Ctrl-C. Starting a game day or lifting a halt from the console
-    requires `console: {start: true}` in the configuration.
+    The console accepts connections only from this machine, and runs until you press Ctrl-C. Starting a game day or
+    lifting a halt from the console requires `console: {start: true}` in the configuration.
     """
     loaded = read_config(config)
     if missing := next((file for file in files or () if not file.is_file()), None):
@@ -55,7 +55,7 @@ def serve_console(
         watcher = ConfigWatcher(loaded, read_config, _note_refusal, changed.append, on_return=lambda: None)
         with open_context(loaded) as context, open_console(context, game_days=files, port=port) as url:
             may = "view, stop and start" if loaded.settings.console.start else "view and stop"
-            output.say(f"The console for {loaded.settings.fleet} is at {url}/ and can {may} faults. Ctrl-C quits.")
+            output.say(f"The console for {loaded.settings.fleet} is at {url}/ and lets you {may} faults. Ctrl-C quits.")
             if browser and is_first:
                 open_in_browser(f"{url}/")
             while not changed and not context.clock.wait(stop, EVERY):

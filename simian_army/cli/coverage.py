@@ -38,7 +38,7 @@ def coverage(
         typer.Option(
             "--fail-under",
             metavar="PERCENT",
-            help="Exit with code 1 if less than this percentage of the opted-in workloads is tested.",
+            help="Exit with code 1 if the percentage of opted-in workloads that have been tested is below this value.",
         ),
     ] = None,
     file: Annotated[

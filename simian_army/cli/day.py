@@ -38,7 +38,8 @@ def day(
     *,
     config: ConfigFile = DEFAULT_CONFIG,
     step: Annotated[
-        int | None, typer.Option("--step", metavar="STEP", min=1, help="Apply the command only to this step.")
+        int | None,
+        typer.Option("--step", metavar="STEP", min=1, help="Apply the command only if it would affect this step."),
     ] = None,
     reason: Reason = "",
     as_json: AsJson = False,
@@ -85,5 +86,5 @@ def _find_day(context: Context, day_id: str) -> str:
         raise Refused(f"no game day is running; `{simian('gameday FILE')}` starts one")
     if len(meant) > 1:
         names = ", ".join(f"{each.id} ({each.name})" for each in meant)
-        raise UsageError(f"{len(meant)} game days are running; add the ID of one after the command: {names}")
+        raise UsageError(f"{len(meant)} game days are running; add one of these IDs to the command: {names}")
     return meant[0].id

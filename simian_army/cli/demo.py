@@ -60,14 +60,14 @@ CLOUD = """\
 
 
 def demo(
-    *, aws: Annotated[bool, typer.Option("--aws", help="Also stop an instance of an emulated AWS.")] = False
+    *, aws: Annotated[bool, typer.Option("--aws", help="Also stop an EC2 instance in an emulated AWS account.")] = False
 ) -> int:
     """Find a weakness and inject a few faults in a simulated cluster. Your clusters and accounts are not touched."""
     if aws and not all(find_spec(name.replace("-", "_")) for name in EMULATOR):
         raise UsageError(f"--aws needs moto: `{installation(*EMULATOR)}`")
     config = _write_config(Path(tempfile.mkdtemp(prefix="simian-demo-")), aws=aws)
     loaded = read_config(config)
-    output.say(f"A small Kubernetes API server{', AWS' if aws else ''} and toxiproxy start on 127.0.0.1 for this demo.")
+    output.say(f"This demo starts a small Kubernetes API server{', AWS' if aws else ''} and toxiproxy on 127.0.0.1.")
     output.say("Your own clusters and accounts are not touched.")
     with open_context(loaded) as context, output.working("starting ..."), build_app(context) as app:
         output.clear()

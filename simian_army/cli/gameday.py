@@ -43,7 +43,7 @@ from simian_army.scheduler.windows import parse_duration
 
 WAIT_HELP = (
     "How long to wait for a command at `pause: ask` and after a halt. Defaults to 1h in a terminal. "
-    "With 0s, or by default outside a terminal, a halt ends the game day."
+    "If this is 0s, or is not set and there is no terminal, a halt ends the game day."
 )
 
 
@@ -65,9 +65,9 @@ def gameday(
 ) -> int:
     """Run the steps of a game day in order, until one has an unexpected result. All guards apply to each step.
 
-    Ctrl-C reverts all faults. If the game day is already running, this command watches it; after a crash, it resumes.
-    Use `simian day` to control it from another terminal. If stdout is a file or a pipe, it receives a Markdown report
-    at the end, and progress goes to stderr.
+    Ctrl-C reverts all faults. If the game day is already running, this command watches it. If it crashed, this command
+    resumes it. Use `simian day` to control the game day from another terminal. If stdout is a file or a pipe, it
+    receives a Markdown report at the end, and progress goes to stderr.
     """
     options = DayOptions(from_step, restart, dry_run, _patience(patience))
     loaded = read_config(config)

@@ -22,16 +22,16 @@ from simian_army.safety.halts.sources import NO_REASON
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
 
-HALTED = "halted: no new fault starts, and running faults are being reverted"
+HALTED = "halted: no new faults will start, and running faults are being reverted"
 
 
 def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json: AsJson = False) -> int:
     """Block new faults and revert the active ones. `simian resume` lifts the halt.
 
-    The halt is recorded in the ledger or, if that is unavailable, in a file that the agent watches. With
-    halt.namespace it is also set on a ConfigMap, which reaches an agent in the cluster that has its own ledger.
-    Exit code 1 means that a fleet is not halted, or that an active fault is in a different cluster, account or
-    server than the configured one.
+    The halt is recorded in the ledger or, if that is unavailable, in a file that the agent watches. If halt.namespace
+    is set, the halt is also written to a ConfigMap, so that it reaches an in-cluster agent that has its own ledger.
+    Exit code 1 means that a fleet is not halted, or that an active fault is in a different cluster, account or server
+    than the configured one.
     """
     paths = as_paths(config)
     if is_several(paths):

@@ -1,6 +1,6 @@
 """``simian health``: check the local agent's health, for exec probes.
 
-With ``--beat`` it checks the watchdog instead, the process that reverts faults if the agent dies.
+With ``--beat`` it instead checks the watchdog, the process that reverts faults if the agent dies.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def health(
     ] = None,
     as_json: AsJson = False,
 ) -> int:
-    """Check the local agent, or its watchdog with --beat. Exit code 1 means that it is unhealthy."""
+    """Check the health of the local agent or, with --beat, of its watchdog. Exit code 1 means unhealthy."""
     answer = _check_file(beat) if beat else _check_agent(config, "/readyz" if ready else "/healthz")
     if as_json:
         output.dump(answer)

@@ -31,7 +31,7 @@ def iam(
         typer.Option(
             "--for",
             metavar="NAME",
-            help="The identity: agent, role or scheduler-role. Defaults to the one that injects faults.",
+            help="Whose policy to print: agent, role or scheduler-role. Defaults to the one that injects faults.",
         ),
     ] = "",
     fault: Annotated[
@@ -48,7 +48,7 @@ def iam(
     needed = statements_by_identity(read_config_for_reading(config).settings, fault or ())
     identity = identity or next(iter(needed))
     if identity not in needed:
-        raise UsageError(f"--for {quoted(identity)}: this configuration has policies for {' and '.join(needed)}")
+        raise UsageError(f"--for {quoted(identity)}: this configuration only has policies for {' and '.join(needed)}")
     document = policy(needed[identity])
     print(json.dumps(document, indent=2))
     if (size := size_of(document)) > MAX_SIZE:

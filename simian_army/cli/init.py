@@ -142,4 +142,4 @@ def write_key(port: SecretsPort, namespace: str, name: str, field: str, copy_in:
         return write_key(port, namespace, name, field, copy_in)
     if written:
         return f"{place} already has a fleet key"
-    return f"wrote {'the previous fleet key' if copied else 'a new fleet key'} into {place}"
+    return f"wrote {'the previous fleet key' if copied else 'a new fleet key'} to {place}"

@@ -46,7 +46,12 @@ _NAMED = re.compile(r"\s*([A-Za-z][\w .-]*+)\s*=(?![=~])\s*(.+)", re.DOTALL)
 
 def judge(
     affected: Annotated[
-        str, typer.Argument(metavar="NEW", help="The new release: a file, or a value that selects its metrics.")
+        str,
+        typer.Argument(
+            metavar="NEW",
+            help="The new release: a file of its metrics, its value for $members in --query (such as v2), "
+            "or its dimensions for --cloudwatch.",
+        ),
     ],
     unaffected: Annotated[
         str,
@@ -60,7 +65,7 @@ def judge(
         typer.Option(
             "--query",
             metavar="[NAME=]PROMQL",
-            help="A PromQL query in which $members stands for each release. Repeatable.",
+            help="A PromQL query that runs twice, with $members replaced by NEW and by OLD. Repeatable.",
         ),
     ] = None,
     prometheus: Annotated[
@@ -82,7 +87,7 @@ def judge(
         ),
     ] = "Average",
     last: Annotated[
-        str, typer.Option("--last", metavar="TIME", help="The period to compare. Both releases must cover it.")
+        str, typer.Option("--last", metavar="TIME", help="The period to compare. Both releases need data for it.")
     ] = "1h",
     every: Annotated[str, typer.Option("--every", metavar="TIME", help="The interval between samples.")] = "1m",
     allow: Annotated[
@@ -90,7 +95,7 @@ def judge(
         typer.Option(
             "--allow",
             metavar="[NAME=]AMOUNT",
-            help="The tolerance: 10% higher, -10% lower, or 0.005 in the metric's unit. Repeatable.",
+            help="The tolerance: 10% (higher), -10% (lower), or 0.005 (in the metric's unit). Repeatable.",
         ),
     ] = None,
     missing: Annotated[
@@ -120,7 +125,7 @@ def judge(
         bool, typer.Option("--kayenta", help="Use the rules of Kayenta, Spinnaker's canary judge.")
     ] = False,
     report: Annotated[
-        Path | None, typer.Option("--report", metavar="FILE", help="Also write a page with charts: .html or .json.")
+        Path | None, typer.Option("--report", metavar="FILE", help="Also write a report: .html (with charts) or .json.")
     ] = None,
     history: Annotated[
         Path | None,
@@ -133,22 +138,22 @@ def judge(
         typer.Option(
             "--release",
             metavar="NAME",
-            help="The new release's name in the history, for when NEW is the same for every release.",
+            help="The new release's name in the history. Use this if NEW is the same for every release.",
         ),
     ] = None,
     previous: Annotated[
         str | None,
         typer.Option(
-            "--previous", metavar="NAME", help="The old release's name. Defaults to the last one that passed."
+            "--previous", metavar="NAME", help="The old release's name. Defaults to the last release that passed."
         ),
     ] = None,
     good: Annotated[
         str | None,
-        typer.Option("--good", metavar="NAME", help="Accept the regressions up to this release, as a new baseline."),
+        typer.Option("--good", metavar="NAME", help="Make this release the new baseline, accepting its regressions."),
     ] = None,
     as_json: AsJson = False,
 ) -> int:
-    """Compare the metrics of a new release with the old one. Exit code 0: passed, 1: failed, 4: inconclusive.
+    """Compare a new release's metrics with the old release's. Exit code 0: passed, 1: failed, 4: inconclusive.
 
     \b
     simian judge new.csv old.csv
@@ -298,7 +303,7 @@ def _parse_missing(text: str) -> float:
     except ValueError:
         value = math.nan
     if not math.isfinite(value):
-        raise ValueError(f"{quoted(text)} is not a number: use 0 for errors that never occurred")
+        raise ValueError(f"{quoted(text)} is not a number: use 0 for an error counter with no data yet")
     return value
 
 
@@ -325,6 +330,6 @@ def _judge_as_kayenta(measured: Measured, allowed: Mapping[str, Allowance], fata
         raise UsageError("--fatal and --kayenta cannot be combined: omit one of them")
     for name, allowance in allowed.items():
         if not allowance.percent:
-            why = f"Kayenta supports only percentages, and {name} may differ by {allowance}"
+            why = f"Kayenta supports only percentages, but the tolerance for {name} is {allowance}"
             raise UsageError(f"--allow: {why}: use an option such as --allow {name}=10%, or omit --kayenta")
     return compare_as_kayenta(measured, allowed)

@@ -1,6 +1,6 @@
-"""``simian leave``: stop Simian Army and remove its own objects from the cluster.
+"""``simian leave``: stop Simian Army and remove its objects from the cluster.
 
-This includes the watchdog, the second process that reverts faults if the agent dies.
+The command also stops the watchdog, the second process that reverts faults if the agent dies.
 """
 
 from __future__ import annotations

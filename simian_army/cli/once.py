@@ -53,7 +53,7 @@ def once(
     fault: Annotated[
         str | None,
         typer.Option(
-            "--fault", metavar="NAME", help="Inject only this one of the monkey's faults.", autocompletion=fault_names
+            "--fault", metavar="NAME", help="Which of the monkey's faults to inject.", autocompletion=fault_names
         ),
     ] = None,
     config: ConfigFile = DEFAULT_CONFIG,
@@ -68,13 +68,13 @@ def once(
 ) -> int:
     """Run one monkey immediately: select targets, and inject the faults that all guards allow.
 
-    The command waits until all faults are reverted, and Ctrl-C reverts them immediately. If an agent is running, it
-    injects the faults instead; Ctrl-C then only ends this command, and `simian revert` reverts the faults. A dry run
-    changes nothing, and always uses this configuration, even if an agent is running.
+    The command waits until all faults are reverted, and Ctrl-C reverts them immediately. If an agent is running, the
+    agent injects the faults instead. In that case, Ctrl-C only ends this command; `simian revert` reverts the faults.
+    A dry run changes nothing, and always uses this configuration, even if an agent is running.
     """
     only = _value("--target", target)
     if namespace and not only:
-        raise UsageError("--namespace needs --target NAME; without it the monkey selects targets as configured")
+        raise UsageError("--namespace needs --target NAME; without a target, the monkey selects targets as configured")
     options = RunOptions(
         monkey,
         in_namespace(only, namespace),
@@ -125,7 +125,7 @@ def _value(option: str, value: str | None) -> str:
     """Return an option's value, or an empty string if the option was omitted.
 
     Raises:
-        UsageError: the value is empty, such as an unset shell variable, which must not mean "any target".
+        UsageError: the value is empty. An unset shell variable must not be taken to mean "any target".
     """
     if value is not None and not value.strip():
         raise UsageError(f"{option} is empty: specify a value, or omit {option} to let the monkey choose")

@@ -156,7 +156,7 @@ def _print(upcoming: UpcomingRuns) -> None:
     if any(run.faults for run in upcoming.runs):
         output.say(
             "Targets may differ if pods are replaced before a run; "
-            "(estimate) means that an earlier run replaces some pods."
+            "(estimate) means that an earlier run will replace some pods."
         )
     if not upcoming.is_complete:
         until = output.local(upcoming.until, upcoming.zone)
@@ -165,7 +165,7 @@ def _print(upcoming: UpcomingRuns) -> None:
             if len(upcoming.runs) >= FIRES
             else f"planning took longer than {LONGEST_SEARCH:g} s"
         )
-        output.say(f"only the first {len(upcoming.runs)} runs were planned, until {until}: {why}", "red")
+        output.say(f"only the first {len(upcoming.runs)} runs were planned, up to {until}: {why}", "red")
     if upcoming.frequencies:
         _print_frequencies(upcoming)
 
@@ -173,7 +173,7 @@ def _print(upcoming: UpcomingRuns) -> None:
 def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]) -> None:
     """Print the runs of one monkey.
 
-    ``explained`` prevents repetition: it maps each explanation that was already printed to that monkey's name.
+    ``explained`` prevents repetition: it maps each explanation printed so far to the monkey that it was printed for.
     """
     runs = upcoming.of(monkey)
     length = span(upcoming.until - upcoming.start)

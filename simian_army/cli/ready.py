@@ -1,4 +1,4 @@
-"""``simian ready``: check that a workload can be released, with no active fault and no pending analysis."""
+"""``simian ready``: check that a workload can be released, meaning it has no active fault or pending analysis."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def ready(
     workloads: Annotated[
         list[str] | None,
         typer.Argument(
-            help="Workloads, such as shop/web, deployment/web or an Auto Scaling Group; or a namespace.",
+            help="Workloads (such as shop/web, deployment/web or an Auto Scaling Group) or a namespace.",
             metavar="WORKLOAD...",
         ),
     ] = None,
@@ -58,10 +58,10 @@ def ready(
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,
 ) -> int:
-    """Check whether workloads can be released now, for pipelines. Nothing is changed.
+    """Check from a pipeline whether workloads can be released now. Nothing is changed.
 
     Exit code 0: all are ready. 3: a workload has an active fault, has not recovered from one yet, or has a failed run
-    that needs an analysis. 4: unknown, because the ledger cannot be read or does not know the name.
+    that needs an analysis. 4: unknown, because the ledger cannot be read or has no record of the workload.
     """
     names, seconds = _names(workloads or (), namespace), _seconds(wait)
     loaded, clock = read_config_leniently(config), SystemClock()
@@ -89,9 +89,9 @@ def ready(
 
 def _names(workloads: Sequence[str], namespace: str | None) -> list[str]:
     if not all(name.strip() for name in workloads):
-        raise UsageError("a name is empty (an unset shell variable?): name a workload, such as shop/web")
+        raise UsageError("a name is empty (an unset shell variable?): specify a workload, such as shop/web")
     if not workloads and not namespace:
-        raise UsageError("name a workload, such as shop/web, or a namespace with -n")
+        raise UsageError("specify a workload, such as shop/web, or a namespace with -n")
     return list(dict.fromkeys(in_namespace(name, namespace) for name in workloads)) or [f"namespace {namespace}"]
 
 

@@ -1,4 +1,4 @@
-"""``simian report``: write the results of a run, a game day or a period, for people, CI systems and archives."""
+"""``simian report``: report on a run, a game day or a period, in formats for people, CI systems and archives."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ def report(
         typer.Option(
             "--since",
             metavar="TIME",
-            help="Summarise all workloads and open remedies for a period such as 90d, or since an ISO time.",
+            help="Summarise all workloads and unfinished remedies over a period such as 90d, or since an ISO time.",
         ),
     ] = "",
     form: Annotated[
         Format | None,
         typer.Option(
             "--format",
-            help="The output format. By default, it is inferred from the output file's extension, or is Markdown.",
+            help="The output format. By default, the output file's extension decides; otherwise Markdown is used.",
         ),
     ] = None,
     file: Annotated[
@@ -46,7 +46,7 @@ def report(
     """Report what was tested, what happened, and what to do next."""
     if bool(run) is bool(since):
         raise UsageError(
-            "name a run or a game day, or a period with --since (for example, --since 90d); "
+            "specify a run or a game day, or a period with --since (for example, --since 90d); "
             f"`{simian('audit')}` lists all runs"
         )
     with open_context(read_config_for_reading(config)) as context, output.working("reading the ledger ..."):

@@ -22,8 +22,7 @@ if TYPE_CHECKING:
 def resume(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json: AsJson = False) -> int:
     """Lift the halt, so that new faults can start. Requires --reason.
 
-    Halts that this command cannot lift are listed, each with the command that does. Exit code 1 means that a fleet
-    is still halted.
+    If this command cannot lift a halt, it prints the command that can. Exit code 1 means that a fleet is still halted.
     """
     paths = as_paths(config)
     if not reason.strip():

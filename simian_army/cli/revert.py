@@ -67,8 +67,8 @@ def revert(
 ) -> int:
     """Revert the faults of one run, or of all runs with --all, before their deadline.
 
-    A running agent performs the revert; without one, this command does. It also works without the ledger, because each
-    fault leaves a signed mark on its target. Exit code 1 means that a fault is still active.
+    If an agent is running, it performs the revert; otherwise, this command does. Reverting works even without the
+    ledger, because each fault leaves a signed mark on its target. Exit code 1 means that a fault is still active.
     """
     paths = as_paths(config)
     if force and every:
@@ -188,9 +188,9 @@ def _print_closed(event: AuditEvent, options: _Options) -> None:
 def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: LedgerError) -> FleetResult:
     """Revert the faults found through marks on targets and the watchdog's records.
 
-    The exit code is 0 only if every revert is verified and every location could be read.
+    The exit code is 0 only if every revert is verified and nothing suggests that more faults are active.
     """
-    output.note(f"the ledger is unavailable ({error}); reverting from marks on targets and watchdog records")
+    output.note(f"the ledger is unavailable ({error}); using the watchdog's records and target marks to revert")
     why = reverted_by(actor(), options.reason)
     with output.working("looking for marks and records ..."):
         found = revert_without_ledger(loaded, options.run, why, lambda fault: _print_reverted(fault, options))

@@ -38,17 +38,16 @@ if TYPE_CHECKING:
 def run(*, config: ConfigFile = DEFAULT_CONFIG, dry_run: DryRun = False) -> int:
     """Run the agent, which injects faults on schedule, until it is stopped.
 
-    When the configuration changes, the agent reverts all faults and reloads it within seconds. Ctrl-C and SIGTERM
-    revert all faults first. Exit code 1 means that some could not be reverted; the next start retries them.
+    When the configuration changes, the agent reverts all faults and reloads it within seconds. On Ctrl-C or SIGTERM,
+    the agent reverts all faults and exits. Exit code 1 means that some could not be reverted; the agent retries when it
+    next starts.
     """
     tune_malloc()
     log.configure()
     agent = AgentProcess(read_config(config), dry_run)
     agent.work()
     if agent.left:
-        note(
-            f"{count(agent.left, 'fault')} not reverted: the agent retries at its next start; see `{simian('status')}`"
-        )
+        note(f"{count(agent.left, 'fault')} not reverted: the agent will retry on restart; see `{simian('status')}`")
     return 1 if agent.left else 0
 
 
@@ -56,8 +55,9 @@ class AgentProcess(Struct):
     """Runs the agent, and restarts it when its configuration changes.
 
     - ``stop``: set when a stop signal arrives. ``left``: how many faults the agent could not revert.
-    - ``last_good``: the configuration to fall back to if a new one is rejected. ``refused``: the rejection's error.
-    - ``on_console``: called with the console's URL whenever it starts. ``start_watchdog``: see ``build_app``.
+    - ``last_good``: the configuration to fall back to if a new one is rejected.
+    - ``refused``: the error that caused the new configuration to be rejected.
+    - ``on_console``: called with the URL whenever the console starts. ``start_watchdog``: see ``build_app``.
     """
 
     loaded: LoadedConfig
@@ -134,7 +134,7 @@ class AgentProcess(Struct):
 
     @contextmanager
     def _console(self, app: App) -> Iterator[None]:
-        """Serve the console if it is configured. An ephemeral port is reused, so that open pages keep working."""
+        """Serve the console if it is configured. The port stays the same across reloads, so open pages keep working."""
         settings = app.context.loaded.settings
         listen = settings.console.listen
         if "console" not in settings.model_fields_set or not listen:

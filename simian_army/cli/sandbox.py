@@ -29,7 +29,7 @@ NOT_WORKING = ("logs", "exec", "port-forward", "top", "create", "drain", "taint"
 def sandbox(
     *, no_browser: Annotated[bool, typer.Option("--no-browser", help="Only print the console's address.")] = False
 ) -> int:
-    """Keep a small cluster running to practise on, with an agent and the console, until Ctrl-C.
+    """Run a small practice cluster with an agent and the console, until you press Ctrl-C.
 
     Only this machine can reach it. Your own clusters, kubeconfig and ledger are not touched.
     """
@@ -63,7 +63,7 @@ class _Welcome(Struct):
         if url != self.url:
             output.say(f"\nThe console is at {url}/", "bold")
             output.say(
-                "Open its Game day page and start Practice. Ctrl-C here reverts all faults and exits.",
+                "Open its Game day page and start Practice. Press Ctrl-C here to revert all faults and exit.",
                 hang=0,
             )
         if self.browser and not self.url:
@@ -74,7 +74,7 @@ class _Welcome(Struct):
 def _print_commands(files: Sandbox) -> None:
     output.say("\nAn agent, toxiproxy and a small Kubernetes cluster with a sample shop are running on 127.0.0.1.")
     output.say("Your own clusters, kubeconfig and ledger are not touched.")
-    output.say("\nTo reach them, paste this into a second terminal:", "bold")
+    output.say("\nTo use the sandbox, paste this into a second terminal:", "bold")
     program = split(as_called("simian status"))[0]
     if "/" in program and not program.startswith("/"):  # as in a clone: .venv/bin/simian
         output.command(f"cd {quote(str(Path.cwd()))}", 3)

@@ -65,7 +65,7 @@ def status(*, config: ConfigFiles = DEFAULT_CONFIGS, as_json: AsJson = False) ->
 
 
 def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
-    """Print the status of one fleet, and return its summary. With ``brief``, only JSON is printed."""
+    """Print the status of one fleet, and return its summary. ``brief`` suppresses all output except JSON."""
     loaded = read_config_for_reading(file)
     with open_context(loaded) as context:
         with output.working("looking for a running agent ..."):
@@ -150,7 +150,7 @@ def _fleet_result(fleet: str, mode: str, answers: Sequence[SourceAnswer], open_f
 
 
 def _find_remote_agent(context: Context, agent: Leader | None, answers: Sequence[SourceAnswer]) -> str:
-    """Return the name of the agent in the cluster if it uses another ledger."""
+    """Return the name of the in-cluster agent if it uses a different ledger from this command, or an empty string."""
     if (agent and agent.config) or unreadable(answers):  # do not wait for an unreachable cluster twice
         return ""
     with suppress(SimianError):
@@ -163,7 +163,8 @@ def _print_pending(pending: Sequence[PendingApproval], gone: frozenset[tuple[str
     for fault in pending:
         if fault.key in gone:
             section(
-                "pending", [f"{fault.fault.kind} on {fault.fault.target}: the target no longer exists; ignore this"]
+                "pending",
+                [f"{fault.fault.kind} on {fault.fault.target}: the target no longer exists; no action needed"],
             )
             continue
         section("pending", [pending_text(fault)], "yellow")
@@ -199,7 +200,7 @@ def _exposures(context: Context, agent: Leader | None) -> dict[str, Exposure]:
 
 
 def _gaps(context: Context) -> dict[str, list[str]]:
-    """Return the locations that each monkey failed to read in its latest run, for runs in the last 24 hours."""
+    """Return the namespaces, regions or servers that each monkey could not read in its latest run of the past day."""
     runs = context.ledger.query(phase=Phase.FIRED, since=context.clock.now() - timedelta(days=1))
     latest = {event.entry: list(run.gaps) for event in runs if not (run := RunData.of(event)).is_rehearsal}
     return {name: gaps for name, gaps in latest.items() if gaps}
@@ -214,7 +215,7 @@ def _find_agent(context: Context) -> tuple[Leader | None, str]:
 
 
 def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
-    """Describe whether faults are real or a dry run, according to the running agent's configuration."""
+    """Describe whether the running agent injects real faults or is in dry-run mode."""
     if agent is None:
         return "unknown whether faults are being injected" if error else "no agent, so no scheduled faults"
     if agent.config is None:
@@ -246,7 +247,7 @@ def _summary(faults: Sequence[KnownFault], watchdog: WatchdogState, *, is_remote
     """Describe how many faults are active, and where that number comes from."""
     count = output.count(len(faults), "fault") if faults else "no faults"
     if is_remote:
-        return f"at least {count}" if faults else "unknown without that ledger"
+        return f"at least {count}" if faults else "unknown without the agent's ledger"
     if watchdog.error:
         return f"{count} in the ledger; the watchdog's records cannot be read: {watchdog.error}"
     return count if faults else f"{count}, according to the ledger and the watchdog's records"
@@ -280,7 +281,7 @@ def _print_faults(
         output.say(f"No agent is running. The watchdog keeps retrying; `{simian('revert --all')}` tries now.", "red")
     elif watchdog.runs:
         output.say(
-            f"No agent is running. The watchdog reverts at the deadline; `{simian('revert --all')}` reverts now."
+            f"No agent is running. The watchdog will revert at the deadline; `{simian('revert --all')}` does so now."
         )
     else:
         output.say(f"No agent or watchdog is running to revert them: run `{simian('revert --all')}`.", "red")

@@ -78,12 +78,12 @@ def test(
 ) -> int:
     """Test how a workload starts, stops and handles failing dependencies, on an extra pod that gets no traffic.
 
-    The workload needs the label simian-army/resilience=enabled. Where a manifest change fixes a weakness, the command
-    tries it on another test pod and prints the patch, but never applies it. Exits with 1 if it finds a weakness, and
-    with 3 if nothing could be tested.
+    The workload needs the label simian-army/resilience=enabled. If a manifest change could fix a weakness, the
+    command tries the change on another test pod and prints the patch, but never applies it to the workload. Exit code 1
+    means that a weakness was found, and 3 means that nothing could be tested.
     """
     if not workload.strip():
-        raise UsageError("the workload is empty; name one as NAMESPACE/NAME")
+        raise UsageError("the workload name is empty; specify one as NAMESPACE/NAME")
     tests = [DEPENDENCY if each is Only.DEPENDENCIES else str(each) for each in only or ()]
     given = {
         "only": tests,
@@ -121,7 +121,10 @@ def _headers(lines: Sequence[str]) -> dict[str, str]:
 
 
 class ProgressPrinter(Struct):
-    """Prints each test as soon as it has a result. ``printed`` counts the printed tests; None before the heading."""
+    """Prints each test as soon as it has a result.
+
+    ``printed`` is the number of tests printed so far, or None until the heading has been printed.
+    """
 
     is_silent: bool = False
     printed: int | None = None

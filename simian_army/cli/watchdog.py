@@ -34,5 +34,5 @@ def watchdog(
     with run_watchdog(loaded, until_idle=until_idle) as process:
         on_stop_signals(process.stopping.set)
         process.on_poll = HeartbeatFile(beat, process.clock) if beat else process.on_poll
-        note(f"watchdog of fleet {loaded.settings.fleet}: watching the faults recorded in {process.records.place}")
+        note(f"watchdog for fleet {loaded.settings.fleet}: watching the faults recorded in {process.records.place}")
         process.run()

@@ -44,7 +44,7 @@ def why(
     target: Annotated[
         list[str] | None,
         typer.Argument(
-            help="One target, such as deployment/web, pod/web-1, shop/web or an ID; or a namespace.", metavar="TARGET"
+            help="A target (such as deployment/web, pod/web-1, shop/web or an ID) or a namespace.", metavar="TARGET"
         ),
     ] = None,
     *,
@@ -60,7 +60,7 @@ def why(
     """
     name = in_namespace(" ".join(target or ()), namespace)
     if not name:
-        raise UsageError("name a target, such as deployment/web, or a namespace with -n")
+        raise UsageError("specify a target, such as deployment/web, or a namespace with -n")
     loaded = read_config_for_reading(config)
     commands = command_builder(loaded.settings)
     with open_context(loaded) as context, output.working("checking all guards ..."), build_fleet(context) as fleet:
@@ -115,7 +115,7 @@ def _resolve(report: WhyReport, name: str, not_covered: str, weaknesses: Sequenc
 
 
 def _platform(fleet: Fleet, parts: Sequence[PlaceAnswer]) -> str:
-    """Return the platform of the first monkey that finds a target in the namespace being explained."""
+    """Return the platform of the first monkey that finds a target in the requested namespace."""
     return next((fleet.entries[part.entry].platform.name for part in parts if part.found), "")
 
 
@@ -149,7 +149,7 @@ def _print_last_fault(last: AuditEvent | None, zone: tzinfo) -> None:
 
 
 def _print_announced(announced: Sequence[Announcement], target: Target, zone: tzinfo) -> None:
-    """Print each fault announced for this target, with the command that exempts the target on the fault's day."""
+    """Print each fault announced for this target, with the command that exempts the target for that day."""
     for run in announced:
         for workload in run.workloads:
             if workload.place == group_or_id(target):
@@ -218,10 +218,10 @@ class _Printer(Value):
             output.dump({**_answer_json(answer, self.commands), "never": opt_out, **told})
         elif answer.target is None:
             selected = describe_selectors(answer.selectors)
-            output.say(f"{answer.entry}: does not select it: this monkey selects {selected}", "bold")
+            output.say(f"{answer.entry}: does not select this target: it selects {selected}", "bold")
             kinds = {selector.kind for selector in answer.selectors}
             if target.kind in kinds:
-                output.say(f"  To include it, change `select` in the monkey {answer.entry}.", "yellow")
+                output.say(f"  To include it, change the `select` section of the monkey {answer.entry}.", "yellow")
             elif "node" in kinds and target.platform == "kubernetes":
                 output.say("  Its pods can still be affected by a fault on their node.", "yellow")
         elif not answer.fault:
@@ -259,7 +259,7 @@ class _Printer(Value):
         _print_changes(advice(answer, self.commands).changes, 2)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], denying: Sequence[str], approved: str) -> None:
-        """Print consecutive upcoming runs that have the same result, and any denials that will be new in those runs."""
+        """Print consecutive upcoming runs that have the same result, and any denials that do not apply yet."""
         times = ", ".join(output.local(run.at, self.zone) for run in runs)
         result = f"denied by {', '.join(denying)}" if denying else f"allowed{approved}"
         output.say(f"  next {'runs' if len(runs) > 1 else 'run'}: {result}, at {times}")

@@ -41,7 +41,7 @@ class Asked(Value):
     def groups(self) -> set[str]:
         """The workloads of the targets.
 
-        Nodes are excluded, because a search for one node does not mean its whole pool.
+        Nodes are excluded, because a search for one node should not match its whole node pool.
         """
         return {target.group for target in self.targets if target.kind != "node"} - {""}
 
@@ -59,7 +59,7 @@ class Asked(Value):
     def may_be_affected_by(self, intent: AuditEvent) -> bool:
         """Return True if a fault could have affected the searched targets in a way that the ledger does not record.
 
-        The ledger lists only the affected workloads on the fault's own platform.
+        The ledger does not list affected workloads that are on a different platform from the fault.
         """
         platforms = {target.platform for target in self.targets} or {self.platform}
         data = IntentData.of(intent)
@@ -188,17 +188,17 @@ def has_lasting_harm(fault: FaultRecord) -> bool:
 
 
 def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) -> Iterator[str]:
-    """Yield the reasons why a fault may have affected the searched targets at ``moment``, although that is unproven."""
+    """Yield the reasons to suspect, without proof, that a fault affected the searched targets at ``moment``."""
     for fault in faults:
         about, is_near = f"{fault.what} (run {fault.intent.run})", fault.distance(moment) <= MARGIN
         if fault.way and is_near:
-            yield f"{about} was about to be injected, but the ledger does not show whether it was"
+            yield f"{about} was about to be injected, but the ledger does not show whether it was injected"
         elif fault.way and fault.has_lasting_harm and fault.intent.at < moment:
-            yield f"{about} affected it earlier, and no recovery has been recorded since"
+            yield f"{about} affected this target earlier, and no recovery has been recorded since"
         elif fault.way and fault.may_have_lasted:
             yield f"{about} was reverted by the watchdog at an unknown time"
         elif is_near and asked.may_be_affected_by(fault.intent):
-            yield f"{about} was active at that time, and may have affected it"
+            yield f"{about} was active at that time, and may have affected this target"
 
 
 def groups_around(intent: AuditEvent) -> list[str]:
@@ -208,7 +208,7 @@ def groups_around(intent: AuditEvent) -> list[str]:
 
 
 def namespaces_of(intent: AuditEvent) -> set[str]:
-    """Return the namespaces that a fault affects; none outside Kubernetes."""
+    """Return the namespaces that a fault affects, or an empty set if it is not a Kubernetes fault."""
     data = IntentData.of(intent)
     if data.platform != "kubernetes":
         return set()

@@ -93,7 +93,7 @@ class FleetState(Value):
         return sorted({halt.scope for answer in self.halts for halt in answer.halts if halt.scope})
 
     def doubts(self) -> Iterator[str]:
-        """Yield the reasons why there may be active faults that neither the ledger nor the watchdog's records show."""
+        """Yield the reasons why an active fault could be missing from both the ledger and the watchdog's records."""
         if self.watchdog.error:
             yield f"the watchdog's records cannot be read: {self.watchdog.error}"
         if error := self.leader_error or self.forgotten_error:
@@ -104,7 +104,7 @@ class FleetState(Value):
 
 
 def fleet_halt_in(answers: Sequence[SourceAnswer]) -> Halt | None:
-    """Return the first halt of the whole fleet that these sources report."""
+    """Return the first fleet-wide halt that these sources report."""
     return next((halt for answer in answers for halt in answer.halts if not halt.scope), None)
 
 

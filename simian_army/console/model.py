@@ -24,8 +24,8 @@ class Console(Value):
 
     - ``context``: the process's context, for reading. ``agents_fleet``: the agent's fleet, if running in an agent.
     - ``game_days``: the files that the page offers to start. ``readings``: the leader, halt and watchdog state.
-    - ``stopping``: set when the console shuts down. ``closing``: the cleanup that runs after that, which may wait for a
-      view's background work.
+    - ``stopping``: set when the console shuts down. ``closing``: the cleanup callbacks, which run next and may wait for
+      a view's background work.
     """
 
     context: Context
@@ -37,7 +37,7 @@ class Console(Value):
 
     @property
     def may_start(self) -> bool:
-        """True if console users may start faults, or resume them, for example by lifting a halt."""
+        """True if console users may start faults or let injection resume, for example by lifting a halt."""
         return self.context.loaded.settings.console.start
 
     def require_start(self) -> None:
@@ -81,7 +81,7 @@ class Visit(Value):
 
 
 class Answer(Value):
-    """The result of a button press: a heading (``word``), a message, and more ``lines``. ``status`` sets the colour."""
+    """The result of a button press: a heading (``word``), a message and extra ``lines``. ``status`` sets the colour."""
 
     word: str
     text: str = ""
@@ -104,7 +104,8 @@ class View(Value):
     """A page of the console.
 
     ``read`` receives the URL's query, runs in a thread, and returns the values for ``template``. It may raise
-    SimianError. With ``is_live`` it is called every second while the page is open, and the page updates in place.
+    SimianError. If ``is_live`` is True, ``read`` is called every second while the page is open, and the page updates
+    in place.
     """
 
     path: str

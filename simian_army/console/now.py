@@ -38,8 +38,8 @@ MOST = 20
 class OpenRun(Value):
     """A run with active faults.
 
-    ``by`` is who started it, and is empty if the run is not in the ledger. ``around`` lists the groups that it affects
-    indirectly.
+    ``by`` names who started the run, and is empty if the run is not in the ledger. ``around`` lists the groups that the
+    run affects indirectly.
     """
 
     id: str
@@ -139,7 +139,7 @@ def _with_halts(line: Answer, around: FleetState) -> Answer:
 
 
 def _harm_left(context: Context) -> Iterator[str]:
-    """Yield a warning for each ended fault that may have left something broken, until its run is analysed."""
+    """Yield a warning for each ended fault that may have left something broken and whose run is not yet analysed."""
     for attempt in context.ledger.attempts(context.clock.now()):
         if attempt.stopped and not attempt.open:
             fault = read_record(context.ledger.query(run=attempt.run)).faults.get(attempt.target)

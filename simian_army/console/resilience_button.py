@@ -19,7 +19,7 @@ from simian_army.results.runs import result_of
 
 
 class _StartedTest(Struct):
-    """A test that this console started. ``activity`` is what it is doing now."""
+    """A test that this console started. ``activity`` describes what the test is doing now."""
 
     thread: Future[Result] | None = None
     activity: str = "creating the test pod"
@@ -45,7 +45,7 @@ class ResilienceButton(Struct):
         """Start testing the workload in the request's ``id``. The page shows the progress and the result.
 
         Raises:
-            SimianError: the id is not that of a workload, or the console is shutting down.
+            SimianError: the id does not name a workload, or the console is shutting down.
         """
         group, test = visit.values.get("id", ""), _StartedTest()
         if group.count("/") != 2 or not group.isprintable():
@@ -63,7 +63,7 @@ class ResilienceButton(Struct):
             if self.is_running(group):
                 return Answer("Already running:", f"the test of {namespace}/{name}.", "skipped")
             test.thread, self._tests[group] = in_background(run), test
-        return Answer("Started:", f"the test of {namespace}/{name}. It stops if this console exits.")
+        return Answer("Started:", f"the test of {namespace}/{name}. The test stops if this console exits.")
 
     def is_running(self, group: str) -> bool:
         """Return whether this console is testing a workload."""

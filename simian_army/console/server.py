@@ -1,4 +1,4 @@
-"""Serve the console on a loopback address: for `simian console`, and in an agent."""
+"""Serve the console on a loopback address, either from `simian console` or from an agent."""
 
 from __future__ import annotations
 

@@ -105,10 +105,10 @@ def _stop_everything(visit: Visit) -> Answer:
     lines, result = [*answer.lines], f"{answer.word} {answer.text}"
     leader, error = visit.console.readings.leader.begin()()
     if halted.event and leader and leader.config is None:
-        text = f"which {leader.name} may not use: halt it in its own console. {result}"
+        text = f"which {leader.name} might not use: halt that agent in its own console. {result}"
         return Answer("Halted in this ledger,", text, "failed" if left.held else "inconclusive", lines)
     if halted.event is None:
-        lines.append(f"The halt is in {halt_file(loaded).where}, which only agents with this configuration read.")
+        lines.append(f"The halt is in {halt_file(loaded).where}, so it only affects agents with this configuration.")
     elif not leader and not error:
         lines.append(
             "No agent uses this ledger. If your agent runs in a cluster, it is not halted: stop it in its own console."
@@ -135,7 +135,7 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
         done, loaded = list[RevertedFault](), visit.console.context.loaded
         rest = revert_without_ledger(loaded, run, reverted_by(visit.actor, reason), done.append)
         ended = [f"{each.orphan.fault.target}: reverted. Verified: {each.proof.detail}" for each in done]
-        note = f"The ledger is unavailable ({error}), so faults were found by their marks and the watchdog's records."
+        note = f"The ledger is unavailable ({error}), so the faults were found from marks and the watchdog's records."
         return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
 
 

@@ -54,7 +54,7 @@ class Prospect(Value):
     """The targets that match a searched name, and whether each monkey could inject a fault into them now.
 
     ``error`` explains why the platform query failed, if it did. If the name matches nothing, ``asked`` is None and
-    ``unknown_name`` has the message.
+    ``unknown_name`` holds the message to show.
     """
 
     asked: Asked | None
@@ -179,7 +179,7 @@ def _gaps(context: Context, around: FleetState, moment: datetime) -> Iterator[st
     if first is None:
         yield "this ledger is empty; if your agent runs in a cluster, use its console"
     elif first.at > moment:
-        yield f"this ledger only starts at {first.at.astimezone(context.zone):%Y-%m-%d %H:%M:%S %Z}"
+        yield f"this ledger has no events before {first.at.astimezone(context.zone):%Y-%m-%d %H:%M:%S %Z}"
     yield from around.doubts()
     for fault in known_faults(context.ledger.open_faults(), around.watchdog):
         if fault.phase == BY_RECORD:
@@ -215,7 +215,7 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
             return Prospect(
                 None,
                 error=str(error),
-                unknown_name=f"no fault around that time mentions {name}, but the name may be misspelled.",
+                unknown_name=f"no fault around that time mentions {name}, but that name could not be verified.",
             )
 
 

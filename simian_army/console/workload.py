@@ -95,7 +95,7 @@ def _read(
 
 
 def _plot(context: Context, run: str, workload: str) -> Figure | None:
-    """Return the timeline of a run, without its faults on other workloads."""
+    """Return the timeline of a run, omitting the faults that the run injected into other workloads."""
     events = list(context.ledger.query(run=run))
     intents = {event.target: IntentData.of(event) for event in events if event.phase is Phase.INTENDED}
     others = {
@@ -117,7 +117,7 @@ def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) 
 
 
 def _runs_to_analyse(context: Context, workload: WorkloadCoverage) -> Iterator[str]:
-    """Yield the failed runs that block new faults on the workload, then its other unanalysed failed runs."""
+    """Yield the workload's unanalysed failed runs, starting with those that block new faults."""
     for attempt in blocking_faults(context):
         if attempt.stopped and workload.id in (attempt.group, attempt.name, *attempt.stopped.groups):
             yield attempt.run

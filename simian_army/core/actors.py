@@ -13,7 +13,7 @@ _CONSOLE = " (console)"
 
 
 def console_actor(name: str) -> str:
-    """Return the name to record in the ledger for the name that a user typed into the console.
+    """Convert the name that a user typed into the console to the actor name that the ledger records.
 
     Any text is accepted, because an invalid name must never prevent a user from stopping faults.
     """

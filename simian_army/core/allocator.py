@@ -19,7 +19,7 @@ _SETTINGS = {
 
 
 def tune_malloc() -> None:
-    """Make glibc share one arena between threads, and release large blocks. Call it before starting threads."""
+    """Make glibc share one arena between threads and release large blocks. Call this before starting threads."""
     if platform.libc_ver()[0] != "glibc":
         return
     with suppress(ImportError):  # a Python built without libffi has no ctypes

@@ -1,4 +1,4 @@
-"""Announcements: advance notifications to owners about a run's faults. The run may inject only those faults.
+"""Announcements, which notify owners of a run's faults in advance. The run may inject only the announced faults.
 
 Each announcement is an ANNOUNCED event, written after all of its notifications were sent, so it survives a crash or a
 change of leader. The event has no run id, because the run may never start.
@@ -73,7 +73,7 @@ class Announcement(Value):
 
 
 def group_or_id(target: Target) -> str:
-    """Return a target's group, which is stable when members are replaced, or its id if it has no group."""
+    """Return a target's group, or its id if it has no group. The group stays the same when members are replaced."""
     return target.group or target.id
 
 
@@ -125,10 +125,10 @@ def announced_runs(ledger: Ledger, now: datetime) -> Sequence[Announcement]:
 
 
 class AnnouncementGuard(Value):
-    """Deny faults whose owners were not notified in advance, for a monkey with `announce`.
+    """Deny faults that were not announced to the affected workloads' owners, for a monkey with `announce`.
 
-    ``faults`` are the run's announced faults, and ``hold`` is their maximum duration. ``groups`` are the workloads that
-    they may harm, as ``group_or_id`` returns them, and ``names`` are those workloads' display names.
+    ``faults`` are the run's announced faults, and ``hold`` is their maximum duration. ``groups`` identifies the
+    workloads that the faults may harm (see ``group_or_id``), and ``names`` are those workloads' display names.
     """
 
     name: ClassVar[str] = GUARD

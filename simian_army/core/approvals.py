@@ -34,7 +34,7 @@ class ApprovalObject(NamedTuple):
 class Approval(Value):
     """The ids of the approved runs.
 
-    ``by`` and ``at`` are who wrote the annotation and when, according to the server. They are a hint, not proof.
+    ``by`` and ``at`` say who wrote the annotation and when, according to the API server. They are hints, not proof.
     """
 
     runs: frozenset[str]
@@ -48,7 +48,7 @@ class Approval(Value):
 
 
 class PendingApproval(Value):
-    """A fault that all guards allowed and that awaits a person's approval. After ``until`` it is denied."""
+    """A fault that all guards allowed and that awaits a person's approval. The request expires at ``until``."""
 
     run: Run
     fault: Fault
@@ -61,7 +61,7 @@ class PendingApproval(Value):
 
     @property
     def annotated(self) -> ApprovalObject:
-        """The object that must carry the annotation: the target's namespace, or the node itself for a node."""
+        """The object that must carry the annotation: the target's namespace, or the target itself if it is a node."""
         target = self.fault.target
         return ApprovalObject("namespace", target.scope) if target.scope else ApprovalObject(target.kind, target.name)
 
@@ -126,7 +126,7 @@ def answered_faults(ledger: Ledger, runs: Iterable[str]) -> set[tuple[str, str]]
 
 
 def still_pending(ledger: Ledger, events: Iterable[AuditEvent]) -> Sequence[PendingApproval]:
-    """Return the faults of these PENDING events that are still pending, in order.
+    """Return the faults in these PENDING events that still await approval, in order.
 
     Raises:
         LedgerError: the ledger cannot be read.

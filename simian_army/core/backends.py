@@ -31,8 +31,8 @@ class Ledger(Protocol):
     ) -> tuple[AuditEvent | None, Sequence[Verdict]]:
         """Record the intent to inject a fault, if ``recheck`` allows it and its target has no active fault.
 
-        ``recheck`` is called inside the transaction with the faults since ``since``, by default the last 8 days. Return
-        the event, or None and the verdicts that denied the fault.
+        ``recheck`` is called inside the transaction with the faults that started since ``since`` (by default, in the
+        last 8 days). Return ``(event, ())`` if the intent was recorded, or ``(None, verdicts)`` if it was denied.
         """
         ...
 
@@ -66,14 +66,14 @@ class Ledger(Protocol):
         ...
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
-        """Return the JUDGED events of a monkey's runs that were judged after row ``after`` and up to row ``to``.
+        """Return the JUDGED events of each of a monkey's runs that was judged after row ``after``, up to row ``to``.
 
         All JUDGED events of those runs are returned in order, including any outside that range.
         """
         ...
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a ledger row number after which the monkey has no failed faults, or 0 if it never had any."""
+        """Return a ledger row number after which the monkey has no failed faults, or 0 if none has ever failed."""
         ...
 
     def with_key(self, beginning: str, *, after: int = 0) -> Sequence[AuditEvent]:
@@ -117,7 +117,7 @@ class Lease(Protocol):
         ...
 
     def seconds_left(self) -> float:
-        """Return how many more seconds we are sure to hold the lease; 0 if we do not hold it or stopped injecting."""
+        """Return how many more seconds we are sure to hold the lease; 0 if not held or after ``stop_injections``."""
         ...
 
     def stop_injections(self) -> None:
@@ -141,7 +141,9 @@ class Lease(Protocol):
         ...
 
     def is_held(self) -> bool:
-        """Return True if any process holds the lease. In a cluster, this may wait a lease duration to see a renewal.
+        """Return True if any process holds the lease.
+
+        In a cluster, this may wait for up to one lease duration to see whether the lease is renewed.
 
         Raises:
             SimianError: the lease's state cannot be determined.
@@ -177,7 +179,7 @@ class Watchdog(Protocol):
         ...
 
     def problem(self) -> str:
-        """Return why the watchdog could not revert a fault right now, or an empty string if it could."""
+        """Return why the watchdog is currently unable to revert faults, or an empty string if it is healthy."""
         ...
 
 
@@ -210,7 +212,7 @@ class HaltSwitch(Protocol):
         ...
 
     def refresh(self) -> None:
-        """Start rereading, in the background, the halt sources that are due and the recently requested scopes."""
+        """Start background reads of the halt sources that are due, and of the halts of recently requested scopes."""
         ...
 
     def new_events(self) -> Sequence[AuditEvent]:

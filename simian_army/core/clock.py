@@ -62,7 +62,7 @@ _HALF_SECOND = timedelta(milliseconds=500)  # Date is truncated to whole seconds
 
 
 class ServerDate(Value):
-    """One response's Date in UTC, with the monotonic times when we ``sent`` the request and ``got`` the response."""
+    """A response's Date header in UTC, with the monotonic times when we ``sent`` the request and ``got`` the reply."""
 
     date: datetime
     sent: float
@@ -80,14 +80,14 @@ def server_date(header: str, sent: float, got: float) -> ServerDate | None:
 
 
 def is_fresh(answer: ServerDate, clock: Clock) -> bool:
-    """Return True if the response is recent enough for estimating the server's clock."""
+    """Return True if the response is recent enough to estimate the server's clock from."""
     return clock.monotonic() - answer.got <= FRESH
 
 
 def read_clocks(answer: ServerDate | None, clock: Clock) -> ClockReading | None:
     """Return the current readings of the server's clock and ours, or None if no response had a Date.
 
-    The server's clock is estimated as the Date plus the monotonic time elapsed since.
+    The server's clock is estimated as the Date header plus the monotonic time that has elapsed since the response.
     """
     if answer is None:
         return None

@@ -1,4 +1,4 @@
-"""The project's exception hierarchy, with the exit code that each error gives a command.
+"""The project's exception hierarchy, with the exit code for each error.
 
 SimianError
 ├── ConfigError       2  simian.yaml is invalid
@@ -11,7 +11,7 @@ SimianError
 │   ├── Gone             the object no longer exists
 │   ├── Conflict         the object was modified concurrently: read it again
 │   └── Unknown          no response, so the change may or may not have been applied: read before retrying
-├── CalendarError     1  a blackout calendar cannot be read, so the guard denies
+├── CalendarError     1  a blackout calendar cannot be read, so faults are denied
 ├── PluginError       2  a plug-in cannot be loaded or used
 ├── LedgerError       1  the ledger's database cannot be read or written
 │   ├── NoLedger      2  `ledger` in simian.yaml is not a valid ledger URL
@@ -33,7 +33,7 @@ class SimianError(Exception):
 
 
 class Mistake(NamedTuple):
-    """One mistake in a configuration file, at a line (from 1) and a key such as ``monkeys[0].with.minuets``."""
+    """One mistake in a configuration file, with its 1-based line and a key such as ``monkeys[0].with.minuets``."""
 
     file: str
     line: int
@@ -42,7 +42,7 @@ class Mistake(NamedTuple):
     suggestion: str = ""
 
     def __str__(self) -> str:
-        """Return ``simian.yaml:12 monkeys[0].with.minuets: unknown key; did you mean minutes?``."""
+        """Return text such as ``simian.yaml:12 monkeys[0].with.minuets: unknown key; did you mean minutes?``."""
         place = f"{self.file}:{self.line}" if self.line else self.file
         key = f" {self.path}" if self.path else ""
         return f"{place}{key}: {self.message}" + (f"; {self.suggestion}" if self.suggestion else "")
@@ -95,7 +95,7 @@ class Forbidden(PlatformError):
 
 
 class WrongPlace(PlatformError):
-    """The connection leads to another cluster, account or server than the target's. The message names both."""
+    """The connection leads to a different cluster, account or server than the target's. The message names both."""
 
 
 class Gone(PlatformError):

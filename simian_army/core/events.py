@@ -96,7 +96,7 @@ class Run(Value):
     - ``dry_run``: True for a dry run.
     - ``only_in``: the only namespace that the faults may harm; empty if there is no such limit. The limit also applies
       when a fault is approved and while it is active.
-    - ``traffic``: requests are sent to the workloads that the run's faults affect.
+    - ``traffic``: if True, test requests are sent to the workloads that the run's faults affect.
     """
 
     id: str
@@ -117,7 +117,7 @@ NO_RUN = Run("", "", datetime.min.replace(tzinfo=UTC), "")
 class HeldFault(Value):
     """An active fault, with everything needed to revert it.
 
-    ``end`` is its deadline in UTC, ``until`` the same moment in monotonic seconds.
+    ``end`` is its deadline in UTC, and ``until`` is the same moment in monotonic seconds.
     """
 
     run: Run
@@ -234,7 +234,7 @@ def verdict_rows(verdicts: Iterable[Verdict]) -> list[VerdictRow]:
 
 
 def subjects_data(tested: Sequence[Subject], identity: Identity | None) -> EventData:
-    """Return the tested workloads and their location, where known, as event data."""
+    """Return the tested workloads and, if known, their cluster or account as event data."""
     return EventData(tested=tested, location=Location.of(identity) if identity else None)
 
 

@@ -49,17 +49,17 @@ class FaultOptions(Value):
 
     - ``other_target_kinds``: target kinds in addition to ``target_kind``.
     - ``optional_target_kinds``: target kinds that a monkey searches for only if its ``select.kinds`` lists them.
-    - ``permissions_by_kind``: on AWS, the entries of ``permissions`` that only one target kind needs, by that kind.
+    - ``permissions_by_kind``: on AWS, the entries of ``permissions`` that only one target kind needs, keyed by kind.
     - ``own_opt_in``: True if the fault needs its own opt-in label, such as ``simian-army/chaos.db-failover``.
     - ``unavailable``: what the fault makes unavailable: the ``target``, ``nobody``, or everything in its
       ``blast_radius``. Faults with any other value are denied.
-    - ``unavailable_for``: a method that returns the same value for one fault, if it depends on the parameters.
+    - ``unavailable_for``: a method that returns ``unavailable`` for one fault, if the value depends on its parameters.
     - ``most_unavailable``: a method that returns how many members of each group in the blast radius become unavailable.
       Default: all. The fault's ``others`` are already set.
     - ``irreversible_because``: a method that returns why a reversible fault has effects that its revert cannot undo, or
       an empty string. It is called first with a target from a listing, and later with the fault's ``others`` set.
-    - ``only_removes_pods``: True if the fault makes pods unavailable only by evicting or deleting them, so a crash of a
-      pod that stays fails the run. By default, the pods that it makes unavailable are expected to restart.
+    - ``only_removes_pods``: True if the fault makes pods unavailable only by evicting or deleting them, so the run
+      fails if a remaining pod crashes. By default, the pods that the fault makes unavailable are expected to restart.
     - ``degrades``: True if the groups in the blast radius must recover even though they stay available.
     - ``affects_daemonset_pod``: a method that returns whether the fault also affects a given DaemonSet pod in its blast
       radius. Default: no.
@@ -72,17 +72,17 @@ class FaultOptions(Value):
 
     Lifecycle:
 
-    - ``effect_delay``: a method that returns the seconds that the target may take to shut down before the effect shows.
-    - ``effect_takes``: a method that returns the seconds that the platform may take to carry out a momentary fault.
+    - ``effect_delay``: a method that returns how many seconds the target may take to shut down before the effect shows.
+    - ``effect_takes``: a method that returns how many seconds the platform may take to carry out a momentary fault.
       Nothing blocks on the effect: ``observe`` is polled until nothing is in progress or that time has passed, possibly
       by a later process, which receives the result of ``prepare``. The groups' recovery limit is extended by this time.
-    - ``revert_takes``: the seconds for which clients may still see the fault after its revert starts. The agent starts
-      the revert this long before the deadline.
+    - ``revert_takes``: how many seconds clients may still see the fault after its revert starts. The agent starts the
+      revert this long before the deadline.
     - ``target_replaces``: True if the target itself replaces what a momentary fault destroys.
     - ``hides_target``: True if listings omit the target while the fault is active.
     - ``other_marked_kinds``: the kinds of object that the fault marks in addition to its target.
-    - ``confirm``: a method that the agent calls about every 10 s while an active fault may continue. Objects that the
-      fault created can end it automatically if the calls stop. A failed call does not end the fault.
+    - ``confirm``: a method that the agent calls about every 10 s while an active fault is allowed to continue. Objects
+      that the fault created can end the fault automatically if the calls stop. A failed call does not end the fault.
     - ``ends_because``: a method that returns why an active fault must end now, or an empty string. It is called
       whenever the target's opt-in is rechecked. If it raises ``PlatformError``, the opt-in counts as unchecked.
     - ``shortest_hold``: the fault's minimum duration. A shorter ``hold`` in a configuration or game day is an error.
@@ -90,7 +90,7 @@ class FaultOptions(Value):
     - ``revert_all``: a method that reverts many faults in one scope with fewer requests than reverting each. It returns
       evidence for each fault, in order, within 30 s. Faults that it did not reach are ``under_way``.
 
-    Resilience tests, which only the built-in ``test-pod`` has (see ``engine/resilience_runs.py``):
+    Resilience tests, which only the built-in ``test-pod`` kind runs (see ``engine/resilience_runs.py``):
 
     - ``plan_tests``: a method that returns the tests that would run.
     - ``run_tests``: a method that runs them, in a separate thread, while the fault is active.
@@ -278,7 +278,7 @@ class FaultKinds(Mapping[str, FaultKind]):
         return len(self._kinds)
 
     def load_all(self) -> Self:
-        """Load every fault kind and its options now, since an upgrade may replace a long-running process's files.
+        """Load every fault kind and its options now, since an upgrade may replace their files while the process runs.
 
         Otherwise an error in one kind's options could surface while faults of all kinds are being reverted.
         """

@@ -1,4 +1,4 @@
-"""Write files atomically, so that a crash or power loss never leaves a partial one, and lock them across processes."""
+"""Lock files across processes, and write them atomically so that a crash or power loss never leaves a partial file."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def beside(path: Path, end: str) -> Path:
 
 
 def replace_file(path: Path, text: str | bytes, mode: int = 0o600, *, durable: bool = True) -> None:
-    """Atomically create or replace a file, with this mode as limited by the umask.
+    """Atomically create or replace a file, with the permissions ``mode``, subject to the umask.
 
     With ``durable``, the file is on disk when this returns.
 
@@ -54,7 +54,7 @@ def sync_folder(folder: Path) -> None:
 
 
 def lock_file(file: int) -> bool:
-    """Lock an open file or folder until it is closed. Return False if it stays locked by others for 2 seconds."""
+    """Lock an open file or folder until it is closed. Return False if the lock is not free within 2 seconds."""
     # Poll, because a blocking flock() has no timeout.
     for _ in range(_TRIES):
         try:

@@ -24,7 +24,7 @@ def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
         text = f"run {group} on {needed} or more nodes, or exclude the DaemonSet from faults"
     elif now == 1:
         one = f"{group} has one {noun.removesuffix('s')}, so any fault causes an outage"
-        text = f"{one}: run {needed} or more if they can run concurrently, or exclude the group from faults"
+        text = f"{one}: run {needed} or more if several can run concurrently, or exclude the group from faults"
     else:
         text = f"run {needed} or more {noun} of {group}, or exclude the group from faults"
     return Fix("other", text, _MEMBERS, str(needed), ("group", group))

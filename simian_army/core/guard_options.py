@@ -51,9 +51,9 @@ class GuardOptions(Value):
     For ``early`` guards, which may be called for thousands of targets:
 
     - ``differs``: a method that returns whether a target's id, name, age or facts could give it a different verdict
-      from the members of its group with the same labels. None if they never do. Default: always.
-    - ``changes``: a method that returns when after ``now`` a target's verdict may change, or None for never. Default:
-      at any time.
+      from the members of its group with the same labels. Set it to None if they never could. Default: always True.
+    - ``changes``: a method that returns the first time after ``now`` at which a target's verdict may change, or None
+      if it never will. Default: at any time.
 
     For guards that need more than the scene provides:
 

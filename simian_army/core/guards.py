@@ -65,14 +65,14 @@ class Guards(Sequence[Guard]):
 
 
 def ask_guards(guards: Sequence[Guard], scene: Scene) -> tuple[Verdict, ...]:
-    """Return every guard's verdict, in order. A denial does not stop the rest, so the ledger records every reason."""
+    """Return every guard's verdict, in order. All guards run despite a denial, so the ledger records every reason."""
     return tuple(ask_guard(guard, scene) for guard in guards)
 
 
 def ask_guard(guard: Guard, scene: Scene) -> Verdict:
     """Return a guard's verdict. If the guard raises an exception or returns an invalid value, return a denial."""
     if scene.fault.kind == TEST_POD and GuardOptions.of(guard).faults_only:
-        return Verdict(guard.name, allowed=True, reason="not applicable: a resilience test harms no existing pod")
+        return Verdict(guard.name, allowed=True, reason="not applicable: a resilience test does not harm existing pods")
     try:
         verdict = guard(scene)
     except Exception as error:  # noqa: BLE001 - a guard may raise anything, which denies the fault
@@ -84,7 +84,7 @@ def ask_guard(guard: Guard, scene: Scene) -> Verdict:
 
 
 def denials(verdicts: Sequence[Verdict]) -> tuple[Verdict, ...]:
-    """Return the verdicts that deny."""
+    """Return the verdicts that are denials."""
     return tuple(verdict for verdict in verdicts if not verdict.allowed)
 
 
@@ -98,7 +98,7 @@ class ThirdPartyGuard:
         """Create the guard by calling ``make`` in the guard's thread.
 
         Raises:
-            PluginError: the result is not a guard, or took longer than ``limit`` seconds.
+            PluginError: ``make`` did not return a guard, or took longer than ``limit`` seconds.
             Exception: any error from the guard's constructor.
         """
         self.name = name
@@ -137,7 +137,7 @@ class ThirdPartyGuard:
     def _read_options(self) -> GuardOptions:
         guard: object = self._guard
         if not callable(guard):
-            raise PluginError("not a guard: a guard must be callable with a Scene")
+            raise PluginError("not a guard: a guard must be a callable that takes a Scene")
         options = GuardOptions.of(guard)
         wrong = next((name for name in FLAGS if not isinstance(getattr(options, name), bool)), "")
         if wrong:

@@ -1,12 +1,12 @@
 """The HTTP client for probes, hooks, calendars and toxiproxy. Kubernetes and AWS have their own transports.
 
 - **Deadline.** ``timeout`` covers the whole exchange, however slowly the server sends. Only the DNS lookup, which
-  Python cannot interrupt, is outside it.
+  Python cannot interrupt, is not covered.
 - **Size.** A body that exceeds ``limit``, or ends early, is an error.
 - **Proxies.** A request goes directly to the configured server. Only ``download`` honours ``HTTPS_PROXY``,
   ``HTTP_PROXY`` and ``NO_PROXY``, because published documents are usually outside the cluster.
-- **Redirects.** A request never follows one: the response would come from a server that is not in the configuration.
-  Only ``download`` does, without its credentials, and never from HTTPS to HTTP.
+- **Redirects.** Redirects are not followed, because the response would come from a server that is not configured.
+  Only ``download`` follows them; it drops the credentials, and never goes from HTTPS to HTTP.
 
 Nothing is retried, and no error message contains a URL's path or credentials. Importing urllib3 takes 0.02 s and 1 MB,
 so import this module only where a request is about to be sent.
@@ -47,7 +47,7 @@ logging.getLogger("urllib3.connection").setLevel(logging.ERROR)  # its warning a
 
 
 class HttpError(OSError):
-    """A request did not get a complete response. If ``sent`` is false, no part of it can have reached the server."""
+    """A request did not get a complete response. If ``sent`` is false, none of the request reached the server."""
 
     def __init__(
         self, message: str, code: Literal["timeout", "refused", "untrusted", "too large", "other"], *, sent: bool
@@ -134,7 +134,7 @@ def download(url: str, accept: str, *, timeout: float, limit: int) -> HttpRespon
     """Download a document of the media type ``accept``, following redirects. The URL may contain credentials.
 
     Raises:
-        HttpError: there is no complete response within the limits, which include all redirects.
+        HttpError: there is no complete response within the limits. The time spent on redirects counts too.
         ValueError: a redirect is unsafe, or there are too many.
     """
     deadline, parts = _CLOCK.monotonic() + timeout, split_url(url)

@@ -38,7 +38,9 @@ _AS_QUERY = {
 
 
 def compile_query(query: str) -> LabelMatcher:
-    """Return a function that matches labels against a query (``app=web,tier in (a,b),!old``). Empty matches all.
+    """Return a function that matches labels against a query such as ``app=web,tier in (a,b),!old``.
+
+    An empty query matches everything.
 
     Raises:
         ValueError: the query is invalid.
@@ -126,7 +128,7 @@ def _requirement_matcher(match: re.Match[str]) -> LabelMatcher:
         values = tuple(value.strip(_BLANKS) for value in match["values"].split(","))
         for value in values:
             if not VALUE.fullmatch(value):
-                raise ValueError(f"unable to parse requirement: {quoted(value)} is not a label value")
+                raise ValueError(f"unable to parse requirement: {quoted(value)} is not a valid label value")
         return _operator_matcher(match["key"], "In" if match["word"] == "in" else "NotIn", values)
     if match["sign"] in (">", "<"):
         return _number_matcher(match["key"], match["sign"], match["value"])

@@ -1,4 +1,4 @@
-"""Log messages, and mask secrets in text. structlog is slow to import, so the first message imports it."""
+"""Log messages, and mask secrets in text. structlog is slow to import, so it is imported on first use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sign and verify marks: the records that active faults leave on their targets, so that any process can revert them.
+"""Sign and verify marks: records left on the targets of active faults, so that any process can revert those faults.
 
 Anyone who can edit the target can read a mark, but only the fleet can write an authentic one: it includes an HMAC over
 its content and the target's id.
@@ -43,7 +43,7 @@ _FIELDS = {"fleet": str, "run": str, "kind": str, "deadline": str, "undo": dict,
 
 
 def sign(key: bytes, unsigned: Mark, target: Target) -> Mark:
-    """Return the mark, signed with the fleet key for the target of its fault.
+    """Return the mark, signed with the fleet key. The signature covers the id of the fault's target.
 
     Raises:
         UsageError: the key is empty, or the deadline has no time zone.
@@ -62,12 +62,12 @@ def sign(key: bytes, unsigned: Mark, target: Target) -> Mark:
 
 
 def verify(key: bytes, mark: Mark, target: Target, fleet: str) -> bool:
-    """Return True if ``fleet`` signed this mark for this target. Always False with an empty key."""
+    """Return True if ``fleet`` signed this mark and the signature names this target. Always False with an empty key."""
     return verify_for_id(key, mark, target.id, fleet)
 
 
 def verify_for_id(key: bytes, mark: Mark, target_id: str, fleet: str) -> bool:
-    """Return True if ``fleet`` signed this mark for the target with this id."""
+    """Return True if ``fleet`` signed this mark and the signature names the target with this id."""
     if not key or mark.fleet != fleet:
         return False
     return hmac.compare_digest(_mac(key, mark, target_id).encode(), mark.mac.encode(errors="surrogatepass"))
@@ -79,7 +79,7 @@ def to_text(mark: Mark) -> str:
 
 
 def from_text(text: str) -> Mark | None:
-    """Parse a mark, or return None unless the text is in canonical form. The signature is not checked."""
+    """Parse a mark, or return None if the text is not in canonical form. The signature is not checked."""
     if len(text.encode(errors="replace")) > MAX_BYTES:
         return None
     try:
@@ -157,7 +157,7 @@ def created_object_name(fault: Fault) -> str:
 
 
 def signed_target_id(mark: Mark, uid: str, place: str) -> str:
-    """Return the target id that a mark on an object must be signed for.
+    """Return the target id that must be named in the signature of a mark found on an object.
 
     This is normally the object's own ``uid``. If the mark's undo data lists the object, by ``uid`` or by ``place``, it
     is the id of the fault's target instead.

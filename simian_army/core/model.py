@@ -53,8 +53,8 @@ class ClockReading(Value):
 class Floor(Value):
     """A lower limit on a group's size: a PodDisruptionBudget, an autoscaler, or an ASG's MinSize.
 
-    ``room`` is how many more members may be disrupted now, or None if unknown. ``detail`` explains it with numbers.
-    ``fix`` would make room for one more, and is None if only waiting helps.
+    ``room`` is how many more members may be disrupted now, or None if unknown. ``detail`` gives the numbers behind it.
+    ``fix`` is the change that would allow one more disruption, or None if only waiting helps.
     """
 
     name: str
@@ -142,7 +142,7 @@ class Fault:
     - ``slot``: a run injects at most one fault per slot. Empty means the target's id.
     - ``others``: the blast radius as the guards saw it, that is, everything else the fault affects. Not recorded.
     - ``groups``: the groups in the blast radius that have to recover. These are recorded.
-    - ``instead``: fallbacks. If this fault does not apply to the target, the first one that does is injected.
+    - ``instead``: fallbacks. If this fault does not apply to the target, the first applicable fallback is injected.
     - ``origin``: the cluster in which the fault was injected; None if not recorded (see core/origin.py).
     """
 
@@ -162,7 +162,7 @@ class Finding(PublicValue):
     """A read-only monkey's report about a target. ``severity`` is ``info``, ``warning`` or ``error``.
 
     - ``state``: ``fix`` if something is wrong; ``prove`` if only a fault can show that the target is resilient;
-      ``proved`` if the run ``proof`` has shown that; ``exempt`` if the owner has given a reason to accept it.
+      ``proved`` if the run ``proof`` has shown this; ``exempt`` if the owner has accepted the finding, with a reason.
     - ``remedy``: a ready-to-paste command that applies the advice in ``detail``; empty if there is none.
     - ``parts``: the relevant fields of the object, such as ``spec.replicas``; empty means the whole object.
     """
@@ -220,7 +220,7 @@ class Verdict(PublicValue):
     that would allow the fault, or None if the guard does not know.
 
     ``code`` distinguishes a built-in guard's denials, and ``scope`` is a halt's namespace. Plug-ins omit both.
-    ``key`` is the configuration key behind a denial, if it is more specific than that of the guard.
+    ``key`` is the configuration key behind a denial, if it is more specific than the guard's own key.
     """
 
     guard: str
@@ -258,9 +258,9 @@ class Halt(PublicValue):
 class Identity:
     """The identity of a connected platform: ``id`` is the cluster uid or account, and ``endpoint`` is its URL.
 
-    ``clock`` compares its clock with ours; None if unknown. ``embedded`` is True for our own demo server. ``name`` is
-    its display name, such as the kubeconfig context; empty if it has none. ``authority`` is the fingerprint of the CA
-    that the connection trusts; empty if none is configured.
+    ``clock`` compares the platform's clock with ours; None if unknown. ``embedded`` is True for our own demo server.
+    ``name`` is the platform's display name, such as the kubeconfig context; empty if it has none. ``authority`` is the
+    fingerprint of the CA that the connection trusts; empty if none is configured.
     """
 
     platform: str
@@ -279,9 +279,10 @@ class Health(PublicValue):
     - ``floors``: the lower limits on the group's size.
     - ``moving``: the change in progress, such as a rollout; empty if there is none.
     - ``first``: the first member's ordinal, where members are numbered as in a StatefulSet.
-    - ``images``, ``revision``: what new members run, as in ``Subject``; None if unknown.
+    - ``images``, ``revision``: the images and revision that new members run, as in ``Subject``; None if unknown.
     - ``is_gone``: the group has been deleted.
-    - ``is_uncounted``: the group has a size to return to, but that size is unknown, so a recovery cannot be confirmed.
+    - ``is_uncounted``: the group should return to its desired size, but that size is unknown, so a recovery cannot be
+      confirmed.
     """
 
     whole: bool | None
@@ -334,8 +335,8 @@ class Evidence(PublicValue):
     ``under_way`` means that the platform is still working, so check again later. The effect may already hold, as with a
     machine that is shutting down.
 
-    ``ending`` means that an active fault has ended or must end, and how: ``COMPLETED``, ``ABORTED`` or ``BROKEN``. The
-    fault is then reverted immediately. In a revert's evidence, it reports how the fault had already ended.
+    ``ending`` is set to ``COMPLETED``, ``ABORTED`` or ``BROKEN`` if an active fault has ended or must end. The fault is
+    then reverted immediately. In a revert's evidence, ``ending`` reports how the fault had already ended.
 
     ``code`` classifies the detail where a decision depends on it, such as ``lost-mark``. ``brief`` is the detail
     without internal information, for use in results; empty if it would equal the detail.

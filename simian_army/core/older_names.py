@@ -11,7 +11,7 @@ To rename something, rename it in the code and add a row here:
 - a field of a public value such as ``Scene``: its class must be a ``RenamedValue`` (simian_army/core/values.py). Then
   ``scene.leashed``, ``Scene(leashed=True)`` and ``dataclasses.replace(scene, leashed=True)`` work like ``dry_run``.
 - an attribute that fault kinds declare: nothing else to do.
-- a method of a port, which faults call: the class of its platform is decorated with ``with_older_names``.
+- a method of a port, which faults call: its platform's class must be decorated with ``with_older_names``.
 """
 
 from __future__ import annotations

@@ -53,7 +53,7 @@ class Surveys(Protocol):
     """A platform that can batch the health reads of many groups."""
 
     def survey(self, targets: Sequence[Target], *, floors: bool = True) -> Mapping[str, Health]:
-        """Return the health of each target's group, by group. With ``floors``, include its minimum size limits.
+        """Return the health of the targets' groups, keyed by group. If ``floors`` is True, include their minimum sizes.
 
         Raises:
             PlatformError: the platform could not be read.
@@ -105,7 +105,7 @@ def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
 
 
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-    """Return the extra target kinds that a monkey reads on a platform, given those that the fleet's faults affect."""
+    """Return the extra target kinds that a monkey reads on a platform, given the kinds that faults affect."""
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 
 

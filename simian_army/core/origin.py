@@ -25,7 +25,7 @@ class ClusterPlatform(Protocol):
     """A platform whose target ids do not identify their cluster, so the connection has to be checked."""
 
     def connection(self) -> Identity:
-        """Return the server's address and CA, without any request. ``id`` is empty unless the uid is already known."""
+        """Return the server's address and CA without sending a request. ``id`` is empty unless the uid is known."""
         ...
 
     def identities(self) -> Sequence[Identity]:
@@ -89,7 +89,7 @@ def check_origin(platform: object, fault: Fault, *, by_address: bool = False) ->
 
 
 def was_injected_elsewhere(platforms: Mapping[str, object], intent: AuditEvent) -> bool:
-    """Return True if the fault of an INTENDED event was injected in another cluster, or if that cannot be ruled out."""
+    """Return True if the fault in an INTENDED event was, or may have been, injected in another cluster."""
     try:
         fault, _ = fault_of(intent)
     except (KeyError, TypeError, ValueError):
@@ -102,7 +102,7 @@ def was_injected_elsewhere(platforms: Mapping[str, object], intent: AuditEvent) 
 
 
 def seen_from(cluster: str, attempts: Sequence[Attempt]) -> list[Attempt]:
-    """Return the faults as seen from ``cluster``.
+    """Return the faults, adjusted so that those in other clusters cannot be mistaken for faults in ``cluster``.
 
     If a fault is in another cluster, its group and namespace are prefixed with that cluster's uid. Such faults then
     match no group or namespace in ``cluster``, but still count towards fleet-wide limits.
@@ -111,7 +111,7 @@ def seen_from(cluster: str, attempts: Sequence[Attempt]) -> list[Attempt]:
 
 
 def cluster_of(identity: Identity | None) -> str:
-    """Return the cluster's uid if ``identity`` is that of a real Kubernetes cluster, or else an empty string."""
+    """Return the cluster's uid if ``identity`` describes a real Kubernetes cluster, or else an empty string."""
     return Location.of(identity).cluster if identity else ""
 
 

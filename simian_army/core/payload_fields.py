@@ -1,8 +1,8 @@
-"""The base class and the field types with which `payloads.py` declares the data of events.
+"""The base class and field types that `payloads.py` uses to declare event data.
 
 A payload is a typed view of the stored JSON object, not a decoded copy as a msgspec ``Struct`` would be. Most readers
-need one or two fields of thousands of rows, and one invalid value must not make the rest of a row unreadable. Writers
-also need to omit a key in one event and store its default in another, as released ledgers do.
+need only one or two fields from each of thousands of rows, and one invalid value must not make the rest of a row
+unreadable. Writers also need to omit a key in one event and store its default in another, as earlier releases did.
 """
 
 from __future__ import annotations
@@ -69,9 +69,9 @@ class Payload:
     def from_json(cls, data: Json, *, strict: bool = False) -> Self:
         """Return a view of a stored object.
 
-        Set ``strict`` if the caller acts on the data, so that a default value would be unsafe. Reading a field then
-        raises ``KeyError`` if its key is missing and not optional, and ``TypeError`` or ``ValueError`` if its value is
-        invalid.
+        Set ``strict`` if the caller acts on the data, because falling back to a default would then be unsafe. In strict
+        mode, reading a field raises ``KeyError`` if its key is missing and not optional, and ``TypeError`` or
+        ``ValueError`` if its value is invalid.
         """
         payload = object.__new__(cls)
         payload.data, payload._is_strict = data, strict

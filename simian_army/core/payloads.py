@@ -76,7 +76,7 @@ class EventData(Payload):
 
     @property
     def notified_owners(self) -> Sequence[str]:
-        """The owners that the event concerns: its own ``owners``, or else its target's."""
+        """The owners to notify: the event's own ``owners``, or else the owners of its target."""
         return self.owners if "owners" in self.data else self.target.owners
 
 
@@ -120,7 +120,7 @@ class VerdictRow(Payload):
 
 
 class IneligibleRow(Payload):
-    """The number of targets that were ineligible for one reason. A row without a guard totals all other reasons."""
+    """The number of targets that were ineligible for one reason. A row that names no guard covers all other reasons."""
 
     guard: str = text("guard")
     reason: str = text("reason")
@@ -174,7 +174,8 @@ class RunData(SelectionData):
     """The payload of a FIRED event, which starts a run. See ``Run`` for ``at``, ``seed`` and ``digest``.
 
     - ``due``: the groups that were due for a fault. ``announced``: the targets whose owners were notified in advance.
-    - ``gaps``: the places that could not be read. ``is_single``: the run is for one target or group.
+    - ``gaps``: the namespaces, regions or servers that could not be read.
+    - ``is_single``: the run is for one target or group.
     - ``is_rehearsal``: this is a dry run by a CLI command that was not the fleet's leader.
     """
 
@@ -217,8 +218,8 @@ class SummaryData(SelectionData):
 class SkipData(EventData):
     """The payload of a SKIPPED event without a target: a run was skipped, or a request or a game day was refused.
 
-    ``at`` is when the run was due. ``exit_code`` is for the command that sent the request, and ``refusal`` is the part
-    of the reason that tenants may see.
+    ``at`` is when the run was due. ``exit_code`` is the exit code for the command that sent the request, and
+    ``refusal`` is the part of the reason that tenants may see.
     """
 
     reason: str = text("reason")
@@ -278,7 +279,7 @@ class CheckedData(EventData):
 
 
 class FaultData(CheckedData):
-    """A fault and its target, for another process to act on. See ``Fault`` and ``Target``."""
+    """A fault and its target, in enough detail for another process to act on them. See ``Fault`` and ``Target``."""
 
     platform: str = text("platform")
     target_kind: str = text("strikes")
@@ -424,11 +425,11 @@ class EndData(EventData):
 
     - ``why``: the reason for the revert. ``detail``: the state observed afterwards. ``took``: the seconds that the
       revert took.
-    - ``tries``: how many reverts failed, and ``unmarked``: the objects that lost their mark.
+    - ``tries``: how many revert attempts failed. ``unmarked``: the objects that lost their mark.
     - ``inconclusive``: why the outcome will be inconclusive, if that is already known.
-    - ``steps``: what the platform did meanwhile, as the fault kind reported it; ``timed_steps`` has the time and text
-      of each step.
-    - ``recovered``: the seconds that the group of a momentary fault took to recover; None if that was not seen.
+    - ``steps``: the actions that the platform took during the fault, as reported by the fault kind. ``timed_steps``
+      has the time and text of each step.
+    - ``recovered``: the seconds that the group of a momentary fault took to recover; None if no recovery was seen.
     - ``is_forced``: ``author`` closed the fault without a revert, and gave ``reason``. ``was`` is its previous phase,
       and ``left`` lists the changes that remain.
     """
@@ -610,8 +611,8 @@ class RequestData(EventData):
     ``verb`` is ``once``, ``test``, ``revert`` or ``force``.
 
     - ``run``: the run to revert or close; empty for all. ``only``, ``fault``: the target and the fault of a new run.
-    - ``by_game_day``: the leader of a game day relays who or what ended the run.
-    - ``step``: the step with this ``number`` of the game day ``day``.
+    - ``by_game_day``: the request comes from a game day's leader, which is relaying who or what ended the run.
+    - ``step``: the game day step to run. ``number`` is its position, and ``day`` identifies the game day.
     - ``params``, ``seconds``: the parameters and the time limit of resilience tests.
     - ``settings``: the digests of the command's configuration. Early releases did not send them.
     """
@@ -698,7 +699,7 @@ class ComparisonData(EventData):
 
 
 class GameDayData(EventData):
-    """The base payload of GAMEDAY events. ``what`` identifies the subclass, and ``number`` is the step concerned."""
+    """The base payload of GAMEDAY events. ``what`` identifies the subclass, and ``number`` is the step's number."""
 
     what: str = text("what")
     number: int = integer("number")
@@ -756,7 +757,7 @@ class WaitData(GameDayData):
 
 
 class OrderData(GameDayData):
-    """The payload for a command that a running game day received, such as to pause or stop."""
+    """The payload for a command that a running game day received, such as pause or stop."""
 
     order: str = text("order")
     coded_why: Reason = coded("why", "order", optional=True)
@@ -793,7 +794,7 @@ _OLDER_GUARDS = frozenset(GUARDS)
 def with_todays_guards(data: Json) -> Json:
     """Return an event's data with old guard names replaced by the current ones, in its verdicts and run summary.
 
-    Malformed data is returned unchanged, because a revert still needs the rest.
+    Malformed data is returned unchanged, because a revert still needs the fields that are readable.
     """
     if _KEYS_WITH_GUARDS.isdisjoint(data):
         return data

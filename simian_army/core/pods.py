@@ -42,9 +42,9 @@ class PodState(Value):
     - ``ready_changed``: when it last became ready or unready.
     - ``is_leaving``: it is being deleted, or its node has stopped it. ``has_ended``: none of its containers will run
       again.
-    - ``is_batch``: its containers are meant to exit, as those of a Job are.
-    - ``revision``: changes if its containers are changed in place, which restarts them.
-    - ``containers``: by name, including native sidecars.
+    - ``is_batch``: its containers are expected to exit, as in a Job.
+    - ``revision``: a value that changes when its containers are updated in place, which restarts them.
+    - ``containers``: the state of each container by name, including native sidecars.
     """
 
     target: Target
@@ -85,8 +85,8 @@ class Excuse(StrEnum):
 class PodEvent(Value, omit_defaults=True):
     """One change to a pod. ``pod`` is its ``namespace/name``, and ``group`` is its workload.
 
-    A crash event represents ``count`` restarts of the pod, and describes the first. ``exit_code`` is None if it was not
-    observed. ``seconds`` is how long an evicted pod took to terminate.
+    A crash event represents ``count`` restarts of the pod, and describes the first. ``exit_code`` is None if the exit
+    was not observed. ``seconds`` is how long an evicted pod took to terminate.
     """
 
     at: datetime
@@ -136,7 +136,7 @@ class PodListener(Protocol):
 
 
 class Callers(Value):
-    """The workloads that refer to a Service. ``gaps`` lists the places that could not be searched."""
+    """The workloads that refer to a Service. ``gaps`` describes what could not be read during the search."""
 
     groups: frozenset[str] = frozenset()
     gaps: tuple[str, ...] = ()

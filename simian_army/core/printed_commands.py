@@ -1,4 +1,4 @@
-"""Build the commands that users copy from our output, each naming the configuration or cluster that it is for."""
+"""Build the commands that users copy from our output. Each names the configuration or cluster that it applies to."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ _thread_destination: ContextVar[Destination | None] = ContextVar("destination", 
 
 
 def set_destination(destination: Destination) -> None:
-    """Set the destination for all commands printed by this process, or within `thread_destination` by this thread."""
+    """Set the destination of printed commands for this process or, inside `thread_destination`, for this thread."""
     global _destination  # noqa: PLW0603 - messages are written in every package, and all need it
     if _thread_destination.get():
         _thread_destination.set(destination)
@@ -87,7 +87,7 @@ def thread_destination(destination: Destination) -> Iterator[None]:
 def simian(template: str, *values: CommandValue) -> str:
     """Build a ``simian`` command: ``simian("why {}", "shop/web")`` gives ``simian why shop/web -c /etc/simian.yaml``.
 
-    The template is trusted. The values, such as object names, are not, so each is quoted as a single argument. The
+    The template is trusted, but values such as object names are untrusted, so each is quoted as a single argument. The
     result is empty if a value looks like an option or is not printable. The other command builders in this module treat
     values in the same way.
     """
@@ -98,8 +98,8 @@ def simian(template: str, *values: CommandValue) -> str:
 def as_called(text: str) -> str:
     """Rewrite the ``simian`` commands in a text to match how this process was invoked.
 
-    This is needed because ``simian`` may not be on PATH. Use it only for local output. Text for other readers, in the
-    ledger or in notifications, stays unchanged.
+    This is needed because ``simian`` may not be on PATH. Use this function only for local output, not for text
+    that others will read, such as ledger events and notifications.
     """
     program = _program()
     return text if program == PROGRAM else _IN_TEXT.sub(lambda found: f"{found[1]}{program} ", text)

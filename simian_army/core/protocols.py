@@ -177,7 +177,7 @@ class FaultKind(Protocol):
         """Undo the fault, restoring only the fields that still have our values. Must be safe to repeat at any time.
 
         The evidence ``holds`` when nothing of the fault remains: the prior state is restored, the target is gone, or
-        another writer has changed it. The detail says which.
+        another writer has overwritten our values. The evidence's ``detail`` says which.
         """
         ...
 
@@ -216,11 +216,12 @@ class Platform(Protocol):
     def marked(self, scopes: Collection[str] = ()) -> Iterable[tuple[Target, Mark | None]]:
         """Yield every target that is labelled as having an active fault, in the configured scopes and in ``scopes``.
 
-        The mark is None unless this fleet signed it for that exact target. The target's ``mark`` fact then holds the
-        text that was found, which is empty if there is only the label. Marks of other fleets are omitted.
+        The mark is None if it lacks a signature from this fleet that names this exact target. In that case, the
+        target's ``mark`` fact holds the text that was found, which is empty if there is only the label. Marks of other
+        fleets are omitted.
 
         Raises:
-            PlatformError: some targets could not be read. The others have already been yielded.
+            PlatformError: some targets could not be read. The readable ones have already been yielded.
         """
         ...
 
@@ -259,7 +260,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``begun``: a search that is already running; ``search`` waits for its result.
     - ``optional``: target kinds that a search may skip if they cannot be read.
     - ``only_in``: the only namespace that the faults may harm; empty if there is no such limit.
-    - ``traffic``: requests are sent to the workloads that its faults affect.
+    - ``traffic``: if True, test requests are sent to the workloads that the monkey's faults affect.
     """
 
     name: str
@@ -296,7 +297,7 @@ class ConfiguredMonkey(Value, dict=True):
 
     @cached_property
     def parts(self) -> Parts:
-        """The platform's ``parts`` method, which splits a selector by location.
+        """The platform's ``parts`` method, which splits a selector by namespace, region or server.
 
         If the platform has no such method, the selector is not split.
         """
@@ -356,7 +357,7 @@ class ConfiguredMonkey(Value, dict=True):
 
 
 class Notice(PublicValue):
-    """A notification of one event. ``title`` (one line) and ``body`` (a few) are plain text that needs no escaping.
+    """A notification of one event. The one-line ``title`` and short ``body`` are plain text that needs no escaping.
 
     ``severity`` is ``info``, ``warning`` or ``error``. ``facts`` is the machine-readable form: fleet, phase, run,
     monkey, target, owners, fault, at (ISO time), actor, dry_run and embedded. For a failed rollout it also has

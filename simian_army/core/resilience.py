@@ -56,7 +56,7 @@ class WeaknessId(StrEnum):
 
 
 class VerifiedPatch(Value):
-    """A patch to a workload that was verified to fix a weakness: the failed test passed when repeated with it.
+    """A patch that is known to fix a workload's weakness, because the failed test passed with the patch applied.
 
     ``operations`` is a JSON patch, ``manifest`` shows the same change as a part of the manifest, and ``verified``
     describes what the repeated test measured.
@@ -85,7 +85,8 @@ class ResilienceTest(Value, omit_defaults=True):
 
     - ``dependency``: the host that a dependency test made unavailable.
     - ``evidence``: what was measured, or else why nothing could be measured and how to fix that.
-    - ``ruled_out``: the weaknesses that the test can detect but did not find. Earlier findings of them are resolved.
+    - ``ruled_out``: the weaknesses that the test can detect but did not find. Any earlier findings of these
+      weaknesses are resolved.
     - ``is_complete``: the test exercised everything that it is meant to cover.
     """
 
@@ -113,8 +114,8 @@ class ResilienceTest(Value, omit_defaults=True):
 class ResilienceReport(Value, omit_defaults=True):
     """The results of all resilience tests on one workload in one run.
 
-    ``workload`` is its group, such as ``shop/Deployment/web``. ``notes`` are sentences about the test pod. The first
-    ``finished`` tests have their results; the others have not run.
+    ``workload`` is its group, such as ``shop/Deployment/web``. ``notes`` are sentences about the test pod. ``finished``
+    is the number of tests that have results. They are listed first, and the others have not run.
     """
 
     workload: str
@@ -130,7 +131,7 @@ class ResilienceReport(Value, omit_defaults=True):
 
 
 class Progress(Protocol):
-    """The interface through which running resilience tests report progress to the engine and are cancelled."""
+    """The interface that running resilience tests use to report progress to the engine and to detect cancellation."""
 
     def update(self, report: ResilienceReport, activity: str = "") -> None:
         """Record the results so far and the next ``activity``. Tests that have not run yet appear as not tested."""

@@ -1,4 +1,4 @@
-"""The reason why a revert keeps failing, in its stored form, and the command that resolves the failure."""
+"""The reason why a revert keeps failing, as the ledger stores it, and the command that resolves the failure."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class RevertFailure(Value):
             instruction = "To allow the revert, restore the mark's label"
             command = kubectl("label {} {} {}" + option, kind, names, f"{LABEL}=true", *scope)
         elif self.reason.code is Code.EDIT_CONFLICT:
-            instruction = "To repair it, restore the original lines"
+            instruction = "To repair the object, restore the original lines"
             command = kubectl("edit {} {}" + option, kind, name, *scope)
         else:
             return "", ""

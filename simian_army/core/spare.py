@@ -65,7 +65,7 @@ def spare_command(target: Target, *days: date) -> str:
 
 
 def workload_of(target: Target) -> Target:
-    """Return a pod's top-level workload, carrying the pod's id. Any other target is returned unchanged."""
+    """Return a pod's top-level workload as a target with the pod's id. Any other target is returned unchanged."""
     if target.kind == "pod":
         kind, _, name = target.group.removeprefix(f"{target.scope}/").partition("/")
         levels = target.levels or (Level(kind, name, None),)  # a recorded fault's target has no levels

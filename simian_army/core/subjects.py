@@ -13,10 +13,10 @@ IMAGES, REVISION = "images", "revision"
 
 
 class Subject(Value):
-    """A snapshot of a workload, or of a target without one, at the time of a fault.
+    """A snapshot of a workload at the time of a fault. A target that has no workload is its own subject.
 
-    - ``images``: by container. For a node this holds its operating system, and for an instance its AMI. None means
-      unknown.
+    - ``images``: each container's image. For a node this holds its operating system, and for an instance its AMI. None
+      means unknown.
     - ``revision``: the number in ``kubectl rollout history``, or a node's kubelet version. None means unknown.
     """
 

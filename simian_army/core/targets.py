@@ -64,7 +64,7 @@ class FileLines(Value):
 
 
 def file_lines_of(target: Target) -> FileLines | None:
-    """Return the file and lines that a finding on this target refers to; None if it is not from a named file."""
+    """Return the file and lines that a finding on this target refers to; None if the target has no source file."""
     file = target.facts.get(FILE)
     return FileLines(file, target.facts.get(LINES) or [target.facts[LINE]]) if file and file != STDIN else None
 
@@ -236,7 +236,7 @@ def group_names(target: Target) -> tuple[str, ...]:
 
 
 def _names(target: Target) -> tuple[str, ...]:
-    """Return all names for the target, the id first."""
+    """Return all of the target's names, starting with its id."""
     names = (target.id, str(target), target.name, f"{target.scope}/{target.name}", f"{target.kind} {target.name}")
     aws_name = target.facts.get("Name")
     return (*names, aws_name) if isinstance(aws_name, str) else names

@@ -62,15 +62,15 @@ SIMILAR = 0.6
 def suggest(name: str, known: Iterable[str], similarity: float = SIMILAR) -> str:
     """Return a suggestion such as ``did you mean minutes?`` for ``minuts``; empty if no known name is similar.
 
-    For a hyphenated name (``pod-kill``), every word must be similar, or the name must be another tool's equivalent. A
-    looser match would be unsafe: ``pod-failure`` does something different to a target.
+    For a hyphenated name (``pod-kill``), every word must be similar, or ``name`` must be another tool's name for the
+    same thing. A looser match would be unsafe: ``pod-failure``, for example, has a different effect on a target.
     """
     meant = closest(name, known, similarity)
     return meant and f"did you mean {meant}?"
 
 
 def closest(name: str, known: Iterable[str], similarity: float = SIMILAR) -> str:
-    """Return the known name that ``name`` was most likely meant to be; empty if none is similar."""
+    """Return the known name that the user most likely meant by ``name``; empty if none is similar."""
     names = list(known)
     same = OTHER_NAMES.get(name.lower().replace("_", "-"), "")
     if same in names:
@@ -143,7 +143,7 @@ def printable(value: object) -> str:
 
 
 def one_line(text: str, most: int) -> str:
-    """Return printable text with whitespace collapsed, truncated with ``…`` to ``most`` characters."""
+    """Return printable text with whitespace collapsed, truncated to ``most`` characters with a trailing ``…``."""
     line = " ".join(printable(text).split())
     return line if len(line) <= most else f"{line[: most - 1]}…"
 
@@ -173,8 +173,9 @@ def check_length(text: str) -> None:
 def limited(text: str, most: int = MAX_LENGTH) -> str:
     """Truncate untrusted text that is longer than ``most`` characters to ``most + 1`` characters.
 
-    Truncating bounds the cost, and the extra character lets ``check_length`` still reject the text. Every platform
-    applies this to an object's labels, annotations, tags and owner names before any other code sees them.
+    Truncating limits the cost of processing the text, and the extra character ensures that ``check_length`` still
+    rejects it. Every platform applies this function to an object's labels, annotations, tags and owner names before any
+    other code sees them.
     """
     return text[: most + 1]
 

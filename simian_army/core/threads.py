@@ -48,7 +48,7 @@ def in_background(work: Callable[[], T]) -> Future[T]:
 
 
 class ThreadPools:
-    """One thread pool per kind of work, so that no kind blocks another. ``sizes`` maps pool names to sizes."""
+    """One thread pool per kind of work, so that one kind cannot block another. ``sizes`` maps pool names to sizes."""
 
     def __init__(self, sizes: Mapping[Any, int]) -> None:
         self._pools = {name: ThreadPoolExecutor(size, name) for name, size in sizes.items()}
@@ -85,7 +85,7 @@ class TimeLimited:
         """Call ``work`` and return its result.
 
         Raises:
-            Late: the call timed out. Until it returns, every further call raises this immediately.
+            Late: the call timed out. Until it returns, every further call raises ``Late`` immediately.
             PluginError: ``work`` raised something other than an Exception, such as SystemExit.
             Exception: any error that ``work`` raised.
         """
@@ -153,7 +153,7 @@ LEAVE = 2.0
 
 
 class PeriodicWork(Protocol):
-    """A task that is repeated periodically, such as looking for faults that a crash left behind."""
+    """A task that runs periodically, such as looking for faults that a crash left behind."""
 
     def run_once(self) -> object:
         """Run the task once."""

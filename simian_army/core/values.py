@@ -20,13 +20,13 @@ V = TypeVar("V")
 class Value(Struct, frozen=True):
     """Base class for immutable values, which are declared like frozen dataclasses.
 
-    Each dataclass adds up to a millisecond to every startup, while a ``Value`` class costs almost nothing. For the same
-    reason, mutable objects are a ``Struct`` unless they need a dataclass feature.
+    Each dataclass slows startup by up to a millisecond, while a ``Value`` class costs almost nothing. For the same
+    reason, mutable classes derive from ``Struct`` unless they need a dataclass feature.
     """
 
 
 class _FromDataclass:
-    """A descriptor that provides an attribute that only dataclasses have, by generating an equivalent one on demand."""
+    """A descriptor that provides a dataclass-only attribute by generating an equivalent dataclass on demand."""
 
     def __set_name__(self, owner: type, name: str) -> None:
         self.name = name
@@ -103,7 +103,7 @@ class Names(Iterable[str], Container[str], Protocol):
 
 
 class LazyMapping(Mapping[str, V]):
-    """Creates each value on first access with ``make(name)``. If that returns None, the key counts as missing."""
+    """Creates each value on first access with ``make(name)``. If ``make`` returns None, the key is missing."""
 
     def __init__(self, names: Names, make: Callable[[str], V | None]) -> None:
         self._names = names

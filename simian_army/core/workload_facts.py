@@ -112,7 +112,7 @@ class Placement(Value):
 class Autoscaler(Value):
     """A workload's HorizontalPodAutoscaler, or the KEDA ScaledObject that created it.
 
-    ``least`` and ``most`` are its replica limits, and ``field`` is the field of ``kind`` that holds the minimum.
+    ``least`` and ``most`` are its replica limits, and ``field`` names the object's field that holds the minimum.
     """
 
     kind: str
@@ -144,7 +144,7 @@ class PastFault(Value):
     - ``days``: the days since its outcome was recorded.
     - ``seconds``: how long the workload took to recover; None if unknown.
     - ``steady_state``: ``held``, ``broken`` or ``inconclusive``; empty if it was not measured.
-    - ``requests``: how many requests measured the workload meanwhile. Bare connections do not count.
+    - ``requests``: how many probe requests were sent to the workload during the fault, not counting bare connections.
     - ``probes``: the configured probes that sent those requests; empty if they went to the workload's own Service.
     """
 
@@ -159,7 +159,7 @@ class PastFault(Value):
 
 
 class History(Value):
-    """A workload's faults in the last ``HISTORY_DAYS``, and how to inject the next one.
+    """A workload's faults in the last ``HISTORY_DAYS`` days, and how to inject the next one.
 
     - ``faults``: newest first.
     - ``opted_in``: True if its pods may receive faults.
@@ -217,8 +217,8 @@ class MemberCount(Value):
     """Counts how many of a group's members stay ready, given the active faults and a new one.
 
     ``ours`` are the members with an active fault. Some still count as ready because the fault has not taken effect yet,
-    and the others are already missing. ``going`` are the members that the new fault stops, some of which may already
-    have an active fault. No member is subtracted twice.
+    and the others are already unavailable. ``going`` are the members that the new fault stops, some of which may
+    already have an active fault. No member is subtracted twice.
     """
 
     health: Health

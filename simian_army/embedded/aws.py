@@ -70,7 +70,7 @@ class CloudServer(EmbeddedServer):
     def url(self) -> str:
         """The server's URL."""
         if self._moto is None:
-            raise UsageError("the embedded AWS is not started")
+            raise UsageError("the embedded AWS server is not started")
         return f"http://127.0.0.1:{self._moto.get_host_and_port()[1]}"
 
     def start(self) -> None:

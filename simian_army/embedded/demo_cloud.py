@@ -1,4 +1,4 @@
-"""The AWS resources of ``simian demo``: two instances and an Auto Scaling Group, some opted in to faults."""
+"""The AWS resources of ``simian demo``: two instances and an Auto Scaling Group. Some have opted in to faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The proxies of ``simian demo``, on an embedded toxiproxy in front of one service."""
+"""The proxies of ``simian demo``. They run on an embedded toxiproxy server, and all forward to one service."""
 
 from __future__ import annotations
 

@@ -10,7 +10,8 @@ from simian_army.core.text import maybe_quoted
 def tag_command(target: Target, place: tuple[str, str], key: str, value: str | None) -> str:
     """Return the command that tags the target or a parent resource, or removes the tag if no value is given.
 
-    ``place`` is a kind together with the name of an instance or Auto Scaling Group, or the ARN of any other resource.
+    ``place`` is the kind and identifier of the resource to tag. The identifier is a name for an instance or Auto
+    Scaling group, and an ARN for any other resource.
     """
     kind, name = place
     region = target.scope.partition("/")[2]

@@ -70,8 +70,8 @@ def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
         return (denial(NAMESPACE, f"the target, a {target.kind}, is not in namespace {namespace}"),)
     if kinds := sorted({plural(other.kind) for other in scene.blast_radius or () if other.scope != namespace}):
         reason = (
-            f"the fault also affects {' and '.join(kinds)} outside namespace {namespace}, which a GameDay in that "
-            "namespace may not do"
+            f"the fault also affects {' and '.join(kinds)} outside namespace {namespace}, but a GameDay may affect "
+            "only its own namespace"
         )
         return (denial(NAMESPACE, reason),)
     return (Verdict(NAMESPACE, allowed=True, reason=f"all affected targets are in namespace {namespace}"),)
@@ -158,7 +158,10 @@ def scopes_of(fault: Fault, reach: Sequence[Target]) -> frozenset[str]:
 
 
 def health_of_groups(entry: ConfiguredMonkey, members: Mapping[str, Target], *, floors: bool) -> Mapping[str, Health]:
-    """Return the health of groups, each given by its name and one member. Health is unknown if the read fails."""
+    """Return the health of each group, which is unknown if the read fails.
+
+    ``members`` maps each group's name to one of its members.
+    """
     try:
         return entry.survey(list(members.values()), floors=floors)
     except PlatformError as error:
@@ -170,7 +173,7 @@ def _reach_health(entry: ConfiguredMonkey, reach: Sequence[Target]) -> Mapping[s
 
 
 def _group_health(entry: ConfiguredMonkey, target: Target) -> Health | None:
-    """Return the health of the target's group. If it cannot be read, return a health that allows no disruption."""
+    """Return the health of the target's group. If the health cannot be read, the result allows no disruption."""
     if not target.group:
         return None
     try:

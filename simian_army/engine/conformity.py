@@ -1,4 +1,4 @@
-"""Run the read-only monkeys over all targets in one pass, on the platforms or in manifests."""
+"""Run the read-only monkeys in one pass over all targets, taken from the live platforms or from manifests."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ KUBERNETES = "kubernetes"
 
 
 class Findings(Value):
-    """The findings for the ``checked`` targets. ``gaps`` lists the unreadable locations, with their errors."""
+    """The findings for the ``checked`` targets. ``gaps`` lists each unreadable namespace or region and its error."""
 
     checked: Sequence[Target]
     findings: Sequence[Finding]

@@ -60,7 +60,7 @@ class CheckContext(FleetContext):
     """The context for checking faults.
 
     - ``kinds``: the fault kinds by name.
-    - ``guards``: they check every fault before it is injected, and some check it again later.
+    - ``guards``: the guards that check every fault before it is injected. Some also recheck active faults.
     - ``monkeys``: the configured monkeys by name.
     - ``cluster_uid``: the configured Kubernetes cluster; empty if there is none.
     """
@@ -105,6 +105,7 @@ class EngineContext(SelectContext, CheckContext, MeasureContext):
     def leads(self) -> bool:
         """True if this process is the leader.
 
-        A command that does a dry run alongside an agent is not the leader, so its run does not affect later runs.
+        A CLI command that performs a dry run while an agent is running is not the leader, so that dry run does not
+        affect later runs.
         """
         return self.lease.seconds_left() > 0

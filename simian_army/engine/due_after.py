@@ -42,13 +42,13 @@ class Due(Value):
         return max(want, 1) if self.groups else want
 
     def named(self) -> list[str]:
-        """Return the sorted names of the first ``NAMED`` due groups and a count of the rest, for an event."""
+        """List the due groups for a ledger event: the first ``NAMED`` names, sorted, then a count of the rest."""
         names = sorted(self.groups)
         more = len(names) - NAMED
         return [*names[:NAMED], f"{more} more"] if more > 0 else names
 
     def first(self, proposals: Iterable[Fault | Finding], want: int) -> Iterable[Fault | Finding]:
-        """Move the proposed faults for groups that are due for one to the front, taking one from each group in turn.
+        """Move the due groups' proposals to the front, taking one proposal from each group in turn.
 
         If ``want`` is 0, the proposals for all other groups are dropped.
         """
@@ -67,9 +67,9 @@ class Due(Value):
 class DueAfter(Value):
     """The configured ``due_after`` intervals.
 
-    A group is due if it has had no fault at all during the interval ``fleet``, or no fault from a monkey during that
-    monkey's interval in ``monkeys``. An interval of None never makes a group due. Faults in clusters other than
-    ``cluster_uid`` do not count.
+    ``fleet`` is the fleet-wide interval, and ``monkeys`` holds each monkey's own. A group is due if it has had no fault
+    at all within the fleet-wide interval, or none from a given monkey within that monkey's interval. An interval of
+    None never makes a group due. Faults in clusters other than ``cluster_uid`` do not count.
     """
 
     ledger: Ledger
@@ -126,7 +126,7 @@ class _LastEvent(Value):
 
 
 class OptInHistory(Struct):
-    """Tracks from the ledger when each group opted in. Each call reads only the events since the last one."""
+    """Uses the ledger to track when each group opted in. Each call reads only the events added since the last call."""
 
     ledger: Ledger
     _last_events: dict[str, _LastEvent] = field(default_factory=dict)

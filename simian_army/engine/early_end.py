@@ -81,7 +81,7 @@ def objection_to(
 def has_opted_in(
     context: CheckContext, entry_of_step: Callable[[str, str], ConfiguredMonkey | None], held: HeldFault, other: Target
 ) -> bool:
-    """Return whether the guard ``opt-in`` would allow the same fault on another target."""
+    """Return whether the ``opt-in`` guard would allow the same fault on another target."""
     entry = context.monkeys.get(held.run.entry) or entry_of_step(held.run.entry, held.fault.kind)
     guards = [guard for guard in context.guards if guard.name == "opt-in"]
     if entry is None or not guards:
@@ -179,7 +179,7 @@ class SleepDetector(Struct):
 
     Active faults went unchecked during the pause, and the watchdog may have reverted them. Only monotonic times are
     compared, because the wall clock may simply have been adjusted. The monotonic clock stops while a machine is
-    suspended; the lease, which uses both clocks, expires in that case.
+    suspended, so that case is caught by the lease instead, which uses both clocks and therefore expires.
     """
 
     clock: Clock

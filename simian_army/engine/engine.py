@@ -59,7 +59,7 @@ class InFlight(Struct):
     def under_way(self, run: str, target: str) -> Iterator[None]:
         """Track a fault, by run and target id, as being injected.
 
-        The block must span from before the intent is recorded until the fault is handed to the ``FaultHolder``.
+        Enter the ``with`` block before recording the intent, and leave it only once the ``FaultHolder`` has the fault.
         """
         key = (run, target)
         with self._lock:

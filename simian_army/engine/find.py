@@ -21,7 +21,7 @@ from simian_army.engine.screen import screen_targets
 
 
 def find_and_warn(entry: ConfiguredMonkey) -> list[Target]:
-    """Return every target that the monkey's selectors match, and log any locations that could not be read.
+    """Return every target that the monkey's selectors match, and log any unreadable namespace, region or server.
 
     Raises:
         PlatformError: no namespace, region or server could be read.
@@ -55,8 +55,8 @@ def digest(targets: Iterable[Target]) -> str:
 class FoundCandidates(Value):
     """The candidates that a run selects from.
 
-    ``digest`` covers all found targets, ``gaps`` are the locations that could not be read, and ``is_complete`` is True
-    if all of the monkey's targets are included.
+    ``digest`` is a hash of all the targets that were found. ``gaps`` are the namespaces, regions or servers that could
+    not be read. ``is_complete`` is True if all of the monkey's targets are included.
     """
 
     candidates: Candidates

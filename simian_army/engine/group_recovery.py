@@ -54,10 +54,10 @@ Key: TypeAlias = tuple[str, str]
 class PendingResult(Struct):
     """A fault that has ended but has no outcome yet. ``since`` is in monotonic seconds, and ``limit`` in seconds.
 
-    - ``groups``: the groups in the blast radius that must also recover. ``recovered``: the seconds that each took.
-    - ``next_check``: when to check the groups again. ``checked``: they have been checked at least once.
-    - ``cluster``: the uid of its Kubernetes cluster, if known.
-    - ``inconclusive``: why a recovery would prove nothing: the fault had no effect, or was ended early.
+    - ``groups``: the groups in the blast radius that must also recover. ``recovered``: their recovery times in seconds.
+    - ``next_check``: when to check the groups again. ``checked``: True once they have been checked.
+    - ``cluster``: the uid of the target's Kubernetes cluster, if known.
+    - ``inconclusive``: the reason that a recovery would prove nothing (the fault had no effect or ended early), if any.
     """
 
     run: Run
@@ -95,9 +95,9 @@ class GroupRecoveryCheck(Struct):
     fault is inconclusive instead. Some targets, such as nodes, have no health to check; a reverted fault on them passes
     as soon as the groups in its blast radius have recovered.
 
-    ``write`` writes events. ``is_reverting`` returns whether reverts are running, which take priority. A result first
-    waits for as long as ``waits_for_pods`` returns True for it. If ``measurements`` has probes for the run, the result
-    then waits for their conclusion, which can change it.
+    ``write`` writes events. ``is_reverting`` returns True while reverts are running; they take priority over checks.
+    A result is held back as long as ``waits_for_pods`` returns True for it. If ``measurements`` has probes for the run,
+    the result is also held back until the probes reach a conclusion, which may change the result.
     """
 
     context: MeasureContext
@@ -137,7 +137,7 @@ class GroupRecoveryCheck(Struct):
         return self._known([self._results.late(pending, open_fault.problem)])
 
     def catch_up(self) -> None:
-        """Take over the faults that ended under an earlier process and have no outcome yet.
+        """Take over the ended faults that an earlier process left without an outcome.
 
         Raises:
             LedgerError: the ledger cannot be read.

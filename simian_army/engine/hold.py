@@ -63,8 +63,10 @@ class FaultHolder:
 
     - ``watchdog`` reverts active faults if this process dies.
     - ``objection`` returns why an active fault is no longer allowed; empty if it still is.
-    - ``health`` returns the health of a target's group, ``groups_health`` that of groups by platform and name.
-    - ``pod_sources`` read pods, by platform. ``has_opted_in`` returns whether a caller's pod has opted in to a fault.
+    - ``health`` returns the health of a target's group.
+    - ``groups_health`` returns the health of several groups, given their platform and names.
+    - ``pod_sources`` maps each platform to the object that reads its pods.
+    - ``has_opted_in`` returns whether a caller's pod has opted in to a fault.
     """
 
     context: EngineContext
@@ -192,7 +194,7 @@ class FaultHolder:
                 open_fault.inconclusive = Reason(Code.EFFECT_UNSEEN, "the fault ended before its effect was observed")
 
     def why_ended(self, run: str) -> Reason:
-        """Return why a whole run was ended, so that it must inject no more faults; empty if the run was not ended."""
+        """Return why a whole run was ended, or an empty reason if it was not. An ended run injects no more faults."""
         return self._ended_runs.get(run, NO_REASON)
 
     def was_stopped(self, held: HeldFault) -> bool:
@@ -205,7 +207,7 @@ class FaultHolder:
         return is_over and not self._is_past_deadline(held, self.context.clock.monotonic())
 
     def note_effect(self, held: HeldFault, evidence: Evidence) -> None:
-        """Record the observation made after the injection. Without an effect, the outcome will be inconclusive."""
+        """Record the observation made after the injection. If it shows no effect, the outcome is inconclusive."""
         with self._lock:
             open_fault = self._open.get(held.key)
             if open_fault is None:
@@ -226,13 +228,13 @@ class FaultHolder:
         return [held for held in self.open(run) if self._is_reversible(held)]
 
     def elsewhere(self, run: str = "") -> list[tuple[HeldFault, str]]:
-        """Return the faults in a cluster, account or server that this process is not connected to, with reasons."""
+        """Return the faults whose cluster, account or server this process is not connected to, each with a reason."""
         with self._lock:
             found = [(open_fault.held, open_fault.elsewhere) for open_fault in self._open.values()]
         return [(held, reason) for held, reason in found if reason and run in ("", held.run.id)]
 
     def can_revert(self, run: str = "") -> bool:
-        """Return True if a fault that this process may be able to reach still has to be reverted.
+        """Return True if any fault still has to be reverted and is not known to be out of this process's reach.
 
         If ``run`` is given, only the faults of that run count.
         """
@@ -411,7 +413,7 @@ class FaultHolder:
                 open_fault.reverting = False
 
     def _check(self, open_fault: OpenFault) -> None:
-        """Check that a reversible fault is still allowed, or whether a group has recovered from an irreversible one."""
+        """Check whether a reversible fault is still allowed, or whether an irreversible fault's group has recovered."""
         reversible = self._is_reversible(open_fault.held)
         try:
             if reversible:

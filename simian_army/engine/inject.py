@@ -25,7 +25,7 @@ class Injection(Value):
 
 
 def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -> Injection:
-    """Inject a fault whose intent is recorded. The injection is never retried.
+    """Inject a fault once its INTENDED event is in the ledger. The injection is never retried.
 
     Raises:
         LedgerError: the injection could not be recorded. The fault is still tracked, and is reverted on time.
@@ -37,7 +37,7 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
     except Refused as refusal:
         return Injection(refused=str(refusal))
     if kind.reversible and context.clock.monotonic() >= held.until:
-        return Injection(refused="the fault's duration elapsed before it could be injected")
+        return Injection(refused="the fault's deadline passed before the injection could start")
     if context.lease.seconds_left() < context.timeout + LEASE_MARGIN:
         return Injection(refused="the leader lease is lost or about to expire, so no new faults are injected")
     try:

@@ -56,7 +56,7 @@ def _follow(
 ) -> FaultUpdate | None:
     """Check once whether a slow, irreversible fault has taken effect and its group has recovered.
 
-    If the result of the injection was unknown, seeing the effect confirms it.
+    If the result of the injection was unknown, observing the effect confirms that the injection succeeded.
     """
     held, fault = open_fault.held, open_fault.held.fault
     takes = context.kinds.options[fault.kind].effect_takes
@@ -92,7 +92,7 @@ def _record_effect(context: CheckContext, open_fault: OpenFault, seen: Evidence,
     """Record that the fault's effect was observed. If the injection's result was unknown, record its success too."""
     held, fault = open_fault.held, open_fault.held.fault
     details = (
-        {Phase.INJECTED: f"the injection was uncertain, but is confirmed by its effect: {open_fault.end_reason}"}
+        {Phase.INJECTED: f"the fault's effect confirms an injection that was in doubt: {open_fault.end_reason}"}
         if open_fault.end_reason
         else {}
     )

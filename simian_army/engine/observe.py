@@ -36,8 +36,8 @@ With few faults, every consent check is followed by an effect check.
 def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callable[[], bool]) -> Evidence | None:
     """Wait for the effect, record whether it appeared, and return the evidence.
 
-    Return None if the fault was stopped first, because a reverted fault looks like one without effect. Also return None
-    if this process starts shutting down, so that its final reverts do not wait for an effect.
+    Return None if the fault was stopped first, because a reverted fault looks like one that had no effect. Also return
+    None if this process starts shutting down, so that waiting for an effect does not delay its final reverts.
     """
     kind, clock = context.kinds[held.fault.kind], context.clock
     deadline, effect_delay = clock.monotonic() + EFFECT_TIMEOUT, context.kinds.options[held.fault.kind].effect_delay
@@ -63,7 +63,7 @@ def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callabl
 
 
 class EffectCheck(Struct):
-    """Detects that another user or controller has undone an active fault, or that its effect has appeared late.
+    """Detects when another user or controller undoes an active fault, or when the fault takes effect late.
 
     ``lock`` protects the state of the active faults, and ``write`` writes events.
     """

@@ -28,13 +28,13 @@ NAMED = 20
 class CheckedFault(Value):
     """One selected fault and its verdicts.
 
-    - ``taken``: the fault was allowed, and so was injected unless this is a dry run or it awaits approval.
+    - ``taken``: True if the fault was allowed. It was then injected, unless this is a dry run or it awaits approval.
     - ``waits``: the deadline for its approval; None if it is not waiting for one.
-    - ``scene``: the scene in which the guards allowed it; None once the run is done with the fault.
+    - ``scene``: the scene in which the guards allowed it; None once the run has finished handling the fault.
     - ``approved``: who approved it, if approval was needed.
     - ``warnings``: the warnings to show before it is injected.
     - ``tested``: snapshots of the workloads that have to recover from it. ``identity``: where they run, if known.
-    - ``planned_tests``: the resilience tests that it will run, if it is a test pod.
+    - ``planned_tests``: the resilience tests to run, if the fault creates a test pod.
     """
 
     fault: Fault
@@ -102,9 +102,9 @@ class Candidates(Value):
 
 
 class Neighbours(Value):
-    """The targets of one search, by group, and how many there are of each kind in each scope.
+    """The targets that one search found, by group, and the number of targets of each kind in each scope.
 
-    They are counted once for all checks of a run. Targets whose id is in ``hidden`` are left out.
+    All checks in a run share these counts. Targets whose id is in ``hidden`` are left out.
     """
 
     groups: Mapping[str, Sequence[Target]]
@@ -134,7 +134,7 @@ class Outcome(Value):
     """The complete outcome of one run.
 
     ``want`` is the maximum number of faults to inject, and ``error`` is why the run ended early. ``reports`` is True if
-    the monkey is read-only. ``gaps`` are the locations that could not be read.
+    the monkey is read-only. ``gaps`` are the namespaces, regions or servers that could not be read.
     """
 
     run: Run
@@ -155,7 +155,7 @@ class Outcome(Value):
 
     @property
     def waiting(self) -> Sequence[PendingApproval]:
-        """Return the faults that wait for an approval."""
+        """Return the faults that are awaiting approval."""
         return [
             PendingApproval(self.run, checked_fault.fault, checked_fault.waits)
             for checked_fault in self.checked_faults

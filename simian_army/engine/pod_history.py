@@ -20,9 +20,9 @@ _NOT_OBSERVED = ("Unknown", "ContainerStatusUnknown")
 
 
 class Restart(Value):
-    """One or more (``count``) terminations of a container, of which ``termination`` describes the last.
+    """One or more terminations of a container. ``count`` is their number, and ``termination`` describes the last.
 
-    ``is_updated`` is True if the pod's spec was changed, which restarts containers without a failure.
+    ``is_updated`` is True if the pod's spec was changed, which restarts containers even though they have not failed.
     """
 
     at: datetime
@@ -100,7 +100,7 @@ class PodHistory(Struct):
         return [self.event(PodChange.EVICTED, self.leaving), replace(end, seconds=seconds)]
 
     def arrival(self, since: datetime) -> list[PodEvent]:
-        """Return the event for the pod first becoming ready, if it was created since this time."""
+        """Return an event for the moment when the pod first became ready, if the pod is no older than ``since``."""
         times = [at for at, is_ready in self.readiness if is_ready] if self.created >= since else []
         return [self.event(PodChange.REPLACEMENT_READY, max(at, self.seen)) for at in times[:1]]
 
@@ -114,7 +114,8 @@ class PodHistory(Struct):
 class WorkloadHistory(Struct):
     """A ``PodListener`` that records the history of one workload's pods. Hold ``lock`` while reading it.
 
-    - ``pods``: by uid. ``ready``: the times at which the number of ready pods changed; empty until they are listed.
+    - ``pods``: each pod's history, by uid.
+    - ``ready``: the times at which the number of ready pods changed; empty until the pods are first listed.
     - ``gaps``: what could not be read, and when that last happened.
     - ``restarted``: the pods that have restarted, by uid. ``restarts`` grows with each restart.
     """
@@ -154,8 +155,8 @@ class WorkloadHistory(Struct):
     def lowest_ready(self, since: datetime, *, is_late: bool = False) -> int | None:
         """Return the lowest number of ready pods since the given time; None if the pods were never listed.
 
-        Pods that became ready between that time and the first listing are assumed to have been unready simultaneously,
-        unless ``is_late`` is set, which means that the first listing came too long after that time.
+        Pods that became ready between that time and the first listing are assumed to have been unready simultaneously.
+        Set ``is_late`` if the first listing came too long after ``since`` for that assumption to be safe.
         """
         before = [count for at, count in self.ready if at < since]
         counts = [*before[-1:], *(count for at, count in self.ready if at >= since)]
@@ -208,7 +209,8 @@ def _new(pod: PodState, now: datetime) -> PodHistory:
 def _listed(pod: PodState, now: datetime) -> PodHistory:
     """Reconstruct a pod's recent history from the timestamps in its status.
 
-    The pods are first listed after the injection, so as not to delay it. Their timestamps reveal a crash in between.
+    To avoid delaying the injection, pods are not listed until afterwards. The timestamps reveal any crash between the
+    injection and that first listing.
     """
     long_ago = now - STABLE_AFTER / 2  # for times in the future, which only mean that our clock is behind
     restarts = list[Restart]()

@@ -95,7 +95,7 @@ def commands_for(monkeys: Sequence[PodMonkey], pod: Target, workload: Target) ->
 
 
 def _faults_for(monkeys: Sequence[PodMonkey], pod: Target) -> Iterator[tuple[str, str, bool]]:
-    """Yield each fault kind, the monkey that may inject it, and whether that monkey has several kinds."""
+    """Yield each fault kind, the monkey that may inject it, and whether that monkey injects several fault kinds."""
     for monkey in monkeys:
         entry = monkey.entry
         if entry.platform.name == pod.platform and monkey.selects(pod):

@@ -32,7 +32,7 @@ MAX_EVENTS, MAX_NAMES = 100, 20
 SAMPLE = 20
 """How many pods of each workload are matched against the selectors of Services."""
 
-INTERRUPTED = "pods: the process that watched them exited before the result was decided"
+INTERRUPTED = "pods: the process that was watching the pods exited before the run had a result"
 
 Key: TypeAlias = tuple[str, str]
 
@@ -41,10 +41,10 @@ class WatchedFault(Struct):
     """The state of the pod watch for one fault, which was injected at the time ``injected``.
 
     - ``groups``: the affected workloads. ``callers``: None until they are known.
-    - ``stopped``: the uids of the pods, and the workloads, whose containers the fault is meant to stop.
-    - ``removable``: the pods that the fault makes unavailable, and so may evict.
+    - ``stopped``: the pods (by uid) and workloads whose containers the fault is meant to stop.
+    - ``removable``: the pods that the fault makes unavailable and is therefore allowed to evict.
     - ``reading``: locked while a thread reads pods for this fault.
-    - ``judged``: when its outcome was first known; ``finished``: when that was written.
+    - ``judged``: when the fault's outcome was first known. ``finished``: when the outcome was recorded.
     """
 
     held: HeldFault
@@ -76,7 +76,7 @@ class WatchedFault(Struct):
         return self.is_injected and self.restarts != self.checked_restarts
 
     def lowest_ready(self, group: str) -> int | None:
-        """Return the lowest number of ready pods of a workload; None if they were never listed."""
+        """Return a workload's lowest number of ready pods; None if its pods were never listed."""
         history = self.histories[group]
         lowest = history.lowest_ready(self.injected, is_late=self.is_taken_over)
         if lowest is None:
@@ -104,7 +104,8 @@ class WatchedFault(Struct):
 class PodWatch(Struct):
     """Watches the pods that faults affect. All reads run in the background, so no injection or revert waits for them.
 
-    - ``sources``: by platform. ``has_opted_in``: whether a pod has opted in to a fault.
+    - ``sources``: the objects that read pods, by platform.
+    - ``has_opted_in``: returns whether a pod has opted in to a fault.
     - ``revert``: ends a fault, given its run, the reason and its target id.
     """
 
@@ -160,7 +161,7 @@ class PodWatch(Struct):
         return due and self._checking.acquire(blocking=False)
 
     def check(self) -> None:
-        """Revert the faults during which a pod has crashed."""
+        """Revert each fault whose watched pods include one that has crashed."""
         try:
             for watched in list(self._faults.values()):
                 with self._lock:
@@ -174,7 +175,7 @@ class PodWatch(Struct):
             self._checking.release()
 
     def must_wait(self, event: AuditEvent) -> bool:
-        """Return True if recording a passing outcome must wait until the pods have been listed or have terminated."""
+        """Return True if a passing outcome cannot be recorded until the pods have been listed or have terminated."""
         watched, now = self._faults.get((event.run, event.target)), self.context.clock.now()
         if watched is None or OutcomeData.of(event).outcome != CLEAN:
             return False
@@ -359,7 +360,7 @@ def _affected_groups(fault: Fault) -> frozenset[str]:
 
 
 def _stopped_by(fault: Fault, options: FaultOptions) -> frozenset[str]:
-    """Return the uids of the pods, and the workloads, whose containers a fault is meant to stop."""
+    """Return the pods (by uid) and workloads whose containers a fault is meant to stop."""
     unavailable = options.stopped_by(fault)
     if unavailable == NOBODY or options.only_removes_pods:
         return frozenset()

@@ -111,7 +111,7 @@ def recheck_limits(
 def record_run(
     context: EngineContext, run: Run, selection: Selection, gaps: Sequence[str] = (), *, reports: bool = False
 ) -> bool:
-    """Record the start of a run, its selection, whether it is read-only, and the locations that could not be read.
+    """Record the start of a run, its selection, whether it is read-only, and any unreadable namespaces or regions.
 
     Return False if this or another process has already started the monkey's run for this time.
     """
@@ -174,7 +174,7 @@ def record_dry_run(context: EngineContext, run: Run, checked: CheckedFault) -> N
 
 
 def record_pending(context: EngineContext, run: Run, checked: CheckedFault, max_wait: timedelta) -> datetime:
-    """Record that the fault awaits approval, and return the deadline. The leader injects it once it is approved."""
+    """Record that the fault awaits approval, and return the deadline. The leader injects approved faults."""
     pending = PendingApproval(run, checked.fault, context.clock.now() + max_wait)
     data = to_event_data(pending) | _checks_data(checked) | subjects_data((), checked.identity)
     context.ledger.append(context.event_factory.create(Phase.PENDING, run, checked.fault.target, data))
@@ -188,7 +188,7 @@ def _checks_data(checked: CheckedFault) -> CheckedData:
 
 
 def record_withdrawal(context: EngineContext, held: HeldFault, reason: str) -> None:
-    """Record that a fault was not injected after its INTENDED event was written, so it no longer counts as active."""
+    """Record that a fault with an INTENDED event was never injected, so that it no longer counts as active."""
     data = CheckedData(fault=held.fault.kind, reason=reason, verdicts=verdict_rows([denial(held.fault.kind, reason)]))
     context.ledger.append(context.event_factory.create(Phase.DENIED, held.run, held.fault.target, data))
 

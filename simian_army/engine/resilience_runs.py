@@ -1,7 +1,8 @@
 """Run resilience tests in the background while their test pod exists, and record their results.
 
-To the rest of the engine a test pod is a reversible fault: it is recorded first, ends with a halt, and is reverted
-after a crash. It is never judged, because no existing pod is harmed. Its result is a TESTED event instead.
+The rest of the engine treats a test pod as a reversible fault: the pod is recorded before it is created, and is deleted
+if the fleet is halted or the process crashes. Because no existing pod is harmed, the result is recorded as a TESTED
+event instead of a JUDGED event.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ FINISHED = Reason(Code.COMPLETED, "the tests have finished")
 
 
 class ResilienceRun(Struct):
-    """The running resilience tests of one workload. Implements ``Progress``.
+    """The resilience tests in progress for one workload. Implements ``Progress``.
 
     ``is_ending`` returns whether the test pod is being reverted.
     """

@@ -44,18 +44,20 @@ class OpenFault(Struct):
     """The state of a fault that has not ended yet. All times are monotonic seconds.
 
     - ``end_reason``: why the fault must end now; empty while it may continue.
-    - ``tries``: the number of failed reverts. ``revert_started``, ``next_try``: the first and the next attempt.
+    - ``tries``: the number of failed reverts. ``revert_started``, ``next_try``: times of the first and next attempts.
     - ``next_check``: when to next check that the target is still opted in, or that its group has recovered.
     - ``next_look``: when to next check the fault's effect.
-    - ``next_confirm``: when to next confirm to the fault kind that the fault may continue.
+    - ``next_confirm``: when to next call the fault kind's ``confirm``, which signals that the fault may continue.
     - ``reverting``, ``checking``: True while a thread is reverting or checking the fault.
-    - ``alone``: revert the fault individually, because a batch revert failed as a whole.
+    - ``alone``: True if the fault must be reverted individually, because its whole batch failed.
     - ``unchecked_since``: when the opt-in checks began to fail; None while they succeed.
     - ``problem``: the problem that the last check found.
-    - ``elsewhere``: set if the last revert went to the wrong cluster, account or server; it names both places.
-    - ``judged``: its result has been or will be recorded.
-    - ``effect_seen``: its effect was observed. ``looks_in_vain``: the number of earlier checks that found no effect.
-    - ``inconclusive``: why its outcome would prove nothing, if that is the case.
+    - ``elsewhere``: if the last revert went to the wrong cluster, account or server, a message that names both the
+      wrong one and the right one.
+    - ``judged``: True if the fault's result has been or will be recorded.
+    - ``effect_seen``: True if the fault's effect was observed.
+    - ``looks_in_vain``: the number of earlier checks that found no effect.
+    - ``inconclusive``: why the fault's outcome would prove nothing; empty if there is no such reason.
     """
 
     held: HeldFault
@@ -78,7 +80,7 @@ class OpenFault(Struct):
     inconclusive: Reason = NO_REASON
 
     def end(self, reason: Reason) -> None:
-        """End the fault for the given reason, unless that is empty or the fault already has a reason to end."""
+        """End the fault for the given reason, unless the reason is empty or ``end_reason`` is already set."""
         if reason and not self.end_reason:
             self.end_reason = reason
 
@@ -94,7 +96,7 @@ class OpenFault(Struct):
         if evidence.holds or evidence.ending or evidence.under_way:
             return
         if self.effect_seen and evidence.code == Code.LOST_MARK:
-            self.inconclusive = Reason(Code.MARK_REMOVED, "the fault ended, because the mark on its target was removed")
+            self.inconclusive = Reason(Code.MARK_REMOVED, "the fault ended because the mark on its target was removed")
             self.end(self.inconclusive)
         elif self.effect_seen:
             seen = str(evidence.brief or evidence.detail)
@@ -106,7 +108,7 @@ class OpenFault(Struct):
                 self.end(Reason(Code.NO_EFFECT, f"the fault had no effect: {evidence.detail}"))
 
     def note_ending(self, evidence: Evidence) -> None:
-        """Set ``end_reason`` from ``evidence``, in which the fault's implementation reports how the fault ended.
+        """Set ``end_reason`` from ``evidence``, which is the fault kind's report of how the fault ended.
 
         If ``end_reason`` already holds an unplanned cause, such as a halt, that cause is kept, unless ``evidence``
         reports that the steady state broke.
@@ -123,7 +125,7 @@ class OpenFault(Struct):
             self.end_reason = self.inconclusive = Reason(Code.NOT_AS_PLANNED, text)
 
     def unchecked_too_long(self, now: float) -> Reason:
-        """Return a reason to end the fault if the target's opt-in could not be checked for too long.
+        """Return a reason to end the fault if checks of the target's opt-in have been failing for too long.
 
         Otherwise, return an empty reason.
         """
@@ -149,7 +151,7 @@ F = TypeVar("F", bound=RevertibleFault)
 
 
 def batches(faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
-    """Group faults into batches of one kind and scope, where the kind supports batch reverts.
+    """Batch faults by kind and scope, if their kind supports batch reverts.
 
     Faults with the fewest failures come first, so that one that always fails does not hold up the others.
     """

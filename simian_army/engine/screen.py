@@ -103,7 +103,7 @@ def _once_for_each_group(
 
 
 def _is_refused_by_owner(denial: Verdict, target: Target) -> bool:
-    """Return True if the target was denied because it has not opted in, and not because its labels are unreadable."""
+    """Return True if the target was denied for not opting in, rather than for having unreadable labels."""
     return denial.guard == OPT_IN and all(level.labels is not None for level in target.levels)
 
 

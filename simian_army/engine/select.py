@@ -1,4 +1,4 @@
-"""Step 3 of a run, selection: choose faults and targets at random, reproducibly for the same seed and candidates.
+"""Step 3 of a run, selection: choose faults and targets at random. The same seed and candidates give the same choice.
 
 A monkey selects from all eligible targets together or, if it has a pace ("once in five days for each group"), from each
 group separately.
@@ -63,11 +63,11 @@ class SelectionGroup(NamedTuple):
 class Selection(Value):
     """One run's selection: at most ``want`` faults from all ``groups`` together.
 
-    - ``candidates``: the found and currently eligible targets.
+    - ``candidates``: the targets that were found, and those among them that are currently eligible.
     - ``due``: the groups that have priority because they have gone too long without a fault.
     - ``exposure``: the limit on targets that the monkey's current stage sets.
     - ``rates``: each group's average number of faults per run; None if faults are spread evenly over all targets.
-    - ``announced``: the names of the announced workloads, if only those may get a fault.
+    - ``announced``: if the run is limited to the workloads whose owners were notified, the names of those workloads.
     """
 
     candidates: Candidates
@@ -101,7 +101,7 @@ def only_announced(
 ) -> Selection:
     """Drop every target whose owner was not notified of this run.
 
-    The number of faults still depends on all targets, as it did when the run was announced.
+    The number of faults is still calculated from all targets, as it was when the run was announced.
     """
 
     def announced_only(proposals: Iterable[Fault | Finding]) -> Iterator[Fault | Finding]:

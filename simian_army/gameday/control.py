@@ -53,7 +53,7 @@ class OrderRequest(Value):
 
 
 def offers(day: GameDayProgress) -> list[Offer]:
-    """Return the commands that a game day currently accepts, provided that its leader is running."""
+    """Return the commands that a game day currently accepts, assuming that its leader is running."""
     if day.result or day.stopped:
         return []
     found = () if day.dry_run else _while_waiting(day, day.wait) if day.wait and day.next_step else _while_running(day)
@@ -63,7 +63,7 @@ def offers(day: GameDayProgress) -> list[Offer]:
 def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequest) -> Order:
     """Validate a command and record it in the ledger. The game day's leader acts on it within a second.
 
-    A command is refused if the day has changed since the sender saw it, except for pause and stop.
+    Any command other than pause or stop is refused if the day's state has changed since the sender last saw it.
 
     Raises:
         Refused: nothing was recorded; the message gives the reason.

@@ -101,6 +101,6 @@ class AgentExecutor(Value):
         return next((event for event in ends if event.phase in (Phase.CLOSED, Phase.SKIPPED)), None)
 
     def _held(self, runs: list[str]) -> list[str]:
-        """Return those of ``runs`` that still have active, revertible faults."""
+        """Return the runs in ``runs`` that still have active, revertible faults."""
         open_faults = [event for event, _ in self.log.ledger.open_faults() if IntentData.of(event).is_held]
         return sorted({event.run for event in open_faults} & set(runs))

@@ -1,4 +1,4 @@
-"""Follow a game day's ledger events for display, both in the process that runs it and in those that watch it."""
+"""Follow a game day's ledger events for display, whether this process runs the game day or only watches it."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Follower(Struct):
         """Yield the new events of the game day and its runs, in ledger order.
 
         Raises:
-            LedgerError: the ledger cannot be read; the next call misses nothing.
+            LedgerError: the ledger cannot be read; no events are lost, because the next call yields them.
         """
         ledger, last_row = self.log.ledger, self.log.ledger.last_seq()
         if last_row == self._read:

@@ -34,13 +34,13 @@ STARTING = 120.0
 class DayOptions(Value):
     """Options for running a game day.
 
-    - ``from_step``: the first step to run. None resumes an interrupted day, or else starts at step 1.
+    - ``from_step``: the first step to run. If None, resume an interrupted day if there is one, or start at step 1.
     - ``restart``: abandon an interrupted day.
     - ``patience``: how long to wait each time a person must respond. None if the game day is unattended, in which case
       a halt ends it.
-    - ``stopped_by``: who is recorded as having stopped the day if ``stop`` is set without a stop command. Empty means a
-      shutdown.
-    - ``on_begin`` is called with the day's id.
+    - ``stopped_by``: who is recorded as having stopped the day if ``stop`` is set without a stop command. If empty, the
+      stop is attributed to a shutdown.
+    - ``on_begin``: called with the day's ID.
     """
 
     from_step: int | None = None
@@ -125,7 +125,7 @@ def _refuse_to_ask_nobody(plan: GameDayPlan, first: int) -> None:
     if asking:
         raise UsageError(
             f"step {asking[0]} of {plan.file} has `pause: ask`, which requires a terminal or a --wait longer than "
-            f"0s, so nothing was started. Add --wait 10m to wait that long for `{simian('day continue')}` from "
+            f"0s, so nothing was started. Add --wait 10m to wait up to 10 minutes for `{simian('day continue')}` from "
             "another terminal"
         )
 
@@ -166,7 +166,7 @@ def _only_leader(
 
 
 def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -> None:
-    """Raise an error if another process is running this game day, or finished it while this one was starting."""
+    """Raise an error if another process is running this game day, or finished it while this process was starting."""
     is_led = bool(day.result) or locks.is_kept(day)
     if is_led and not day.result and _begins_anew(day, options):
         there = f"{day.leader} is still running {day.id} from this file"

@@ -1,4 +1,4 @@
-"""Locks that show that a game day's leader is alive: a file lock, plus an advisory lock for a PostgreSQL ledger."""
+"""Liveness locks for a game day's leader: a file lock, plus an advisory lock for a PostgreSQL ledger."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ RENEW_EVERY, LOCK_LASTS = 2.0, 30.0
 
 
 class DayLocks(Value):
-    """The locks that show other processes that a game day's leader is alive. A leader that dies loses its lock.
+    """The locks by which other processes detect a live game day leader. A leader that dies loses its lock.
 
     Each lock is a file next to the ledger's ``file``, and the file survives a crash. If the ledger is on a server,
     ``on_server`` returns a second lock with the same name on that server, which other machines can see.
@@ -39,7 +39,7 @@ class DayLocks(Value):
     def keep(self, name: str) -> Iterator[DayStartData | None]:
         """Hold the named lock. Yield the lock details to record in the ledger, or None if another process holds it.
 
-        If locking is unavailable, other processes cannot see that this one is running.
+        If locking is unavailable, other processes cannot see that this process is running.
         """
         file, is_shared = self._file_lock(name), False
         with ExitStack() as releasing:
@@ -64,7 +64,7 @@ class DayLocks(Value):
             self._file_lock(name).path.unlink()
 
     def is_kept(self, day: GameDayProgress) -> bool | None:
-        """Return True if a process is leading the game day, or None if that cannot be determined from this machine."""
+        """Return whether a process is leading the game day; None if that cannot be determined from this machine."""
         if day.is_lock_shared and self.on_server:
             try:
                 return self.on_server(day.lock).is_taken()

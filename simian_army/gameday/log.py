@@ -57,7 +57,7 @@ from simian_army.gameday.steps import GameDayPlan, Step
 
 
 class AlreadyLed(SimianError):
-    """Another process started this game day first, or has taken it over. ``day`` is its ID."""
+    """Another process started this game day first, or has taken it over. ``day`` is the game day's ID."""
 
     exit_code = 2
 
@@ -67,7 +67,7 @@ class AlreadyLed(SimianError):
 
 
 class NewOrder(Exception):
-    """Raised when a step cannot start because a command has arrived that the leader has not processed yet."""
+    """Raised when a step cannot start because the leader has not yet processed a new command."""
 
 
 class GameDayLog(Value):
@@ -190,7 +190,7 @@ class GameDayLog(Value):
         self.decide(day.id, start)
 
     def record_all_injected(self, day: GameDayProgress, number: int) -> None:
-        """Record that all faults of a step are injected."""
+        """Record that all of a step's faults have been injected."""
         self._write(day, GameDayData(what=ALL_INJECTED, number=number))
 
     def end_step(  # noqa: PLR0913 - the fields of one event
@@ -235,7 +235,7 @@ class GameDayLog(Value):
     def decide(self, day_id: str, event_for: Callable[[GameDayProgress], GameDayData]) -> GameDayProgress:
         """Write the event that ``event_for`` returns for the day's current state, and return the updated day.
 
-        If another event is written first, ``event_for`` is called again. It can raise an error to write nothing.
+        If another event is written first, ``event_for`` is called again. If it raises an error, nothing is written.
         """
         while True:
             events = list(self.ledger.query(run=day_id, phase=Phase.GAMEDAY))

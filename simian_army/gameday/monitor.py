@@ -1,6 +1,6 @@
 """Measure the steady state of a game day or of one step, in the process that leads the day.
 
-An agent that executes the steps therefore needs no knowledge of the probes, and never receives their secrets.
+As a result, an agent that executes the steps does not need to know the probes, and never receives their secrets.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class SteadyStateMonitor(Struct):
     _thread: threading.Thread | None = None
 
     def begin(self) -> str:
-        """Measure the baseline before the first fault, and start monitoring if it is healthy.
+        """Measure the baseline before the first fault, and start monitoring if the baseline is healthy.
 
         Return the reason not to inject, or an empty string if the steady state holds.
         """

@@ -25,7 +25,8 @@ class OpenDay(Value):
 
     - ``is_running``: whether the leader is still running, or None if that cannot be determined from this machine.
     - ``last_heard``: the time of its last event.
-    - ``step``: the running step, or else the next one. ``since``: when that step started, or the previous one ended.
+    - ``step``: the running step, or the next step if none is running.
+    - ``since``: when the running step started, or when the previous step ended.
     - ``pause_until``: when the pause before that step ends. None while the step is running or waiting for a person.
     """
 
@@ -54,7 +55,7 @@ class OpenDay(Value):
 
 
 def open_days(ledger: Ledger, now: datetime, locks: DayLocks) -> Iterator[OpenDay]:
-    """Yield the running game days, and recently interrupted ones unless their file has since been run again."""
+    """Yield the running game days, and any recently interrupted ones whose file has not been run again since."""
     events = list(ledger.query(phase=Phase.GAMEDAY, since=now - LONGEST))
     days = read_progress(events)
     latest = {day.file: day.id for day in days}
@@ -69,7 +70,7 @@ def open_days(ledger: Ledger, now: datetime, locks: DayLocks) -> Iterator[OpenDa
 
 
 def how_to_go_on(day: GameDayProgress) -> str:
-    """Return the command that continues a waiting game day. It names the step, so it cannot start a later one."""
+    """Return the command that continues a waiting game day. It names the step, so it cannot start a later step."""
     return simian("day continue {} --step {}", day.id, str(day.next_step))
 
 
@@ -85,7 +86,7 @@ def how_to_resume(day: GameDayProgress) -> str:
 
 
 def _position(day: GameDayProgress, last_heard: datetime) -> tuple[int, datetime, datetime | None]:
-    """Return a game day's current step, when that state began, and when its pause ends, as `OpenDay` defines them."""
+    """Return the ``step``, ``since`` and ``pause_until`` fields of a game day's `OpenDay`."""
     if day.wait and day.next_step:
         return day.next_step, day.wait.since, day.wait.until if day.wait.what == FOR_TIME else None
     if not day.current:

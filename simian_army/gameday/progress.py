@@ -1,4 +1,4 @@
-"""Derive a game day's progress from its ledger events: its leader's records and users' commands.
+"""Derive a game day's progress from its ledger events: the leader's records and the commands that users sent.
 
 Commands take effect as the events are replayed, so every process sees the same state, and a crash loses no command.
 """
@@ -67,7 +67,7 @@ class StepProgress(Struct):
 
     - ``runs``: one run, or several if the step restarted after a crash. The last one counts.
     - ``is_due``: the step ended without a result, for example because of a halt, and runs again on request.
-    - ``other_tries``: finished attempts that do not count because the step was repeated on request.
+    - ``other_tries``: finished attempts that no longer count because the step was repeated on request.
     - ``row``: the ledger row of the command that started this attempt, or 0 for the first attempt.
     - ``halts``: the namespaces whose halts ended or denied its faults. An empty name means the whole fleet.
     """
@@ -104,12 +104,12 @@ class GameDayProgress(Struct):
     """The progress of one game day. ``steps`` are keyed by number, from 1. ``result`` is empty until the day ends.
 
     - ``planned``: its steps, as they were when it started or was last resumed.
-    - ``by``: who started the day, at step ``first``. ``leader``: its current or last leader.
-    - ``key``: as in its `GameDayPlan`.
+    - ``by``: who started the day. ``first``: the step at which it started. ``leader``: its current or last leader.
+    - ``key``: the key of its `GameDayPlan`.
     - ``lock``: the name of the leader's lock. ``is_lock_shared``: the lock is visible to other machines.
     - ``current``: the step that started last. ``wait``: why the next one has not started.
     - ``held_because``: why the next step waits for a command, although the plan does not require one.
-    - ``is_released``: that command was given.
+    - ``is_released``: the command that the next step was waiting for has been given.
     - ``turn``: the ledger row of the last state change that affects commands. It is used to detect stale commands.
     - ``led_since``, ``released_at``: the rows where the leader took over, and where a person last let the day proceed.
     """
@@ -218,7 +218,7 @@ def order_text(order: Order) -> str:
 
 
 def state_of(stored: object) -> str:
-    """Translate a stored step or game day state, which an earlier version may have written, to its current name."""
+    """Return the current name of a stored step or game day state. An earlier version may have used another name."""
     return STATES.get(str(stored), str(stored))
 
 

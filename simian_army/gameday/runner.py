@@ -48,7 +48,7 @@ class GameDayRunner(Struct):
         self.steps.log.end(self.steps.day, "given up", f"{why}; {not_reverted(left)}" if left else why)
 
     def _earlier_failure(self) -> Ending | None:
-        """Return the failure of a step that a previous leader recorded before it was interrupted, if any."""
+        """Return any step failure that a previous leader recorded before being interrupted."""
         for number, step in sorted(self.steps.refresh().steps.items()):
             if stored_result(step.state, step.why).word == "failed":
                 self.steps.broken = step.why if step.state == BROKEN else ""
@@ -117,7 +117,7 @@ def _without_problem(steps: RunningSteps) -> Ending:
     done = [step for _, step in sorted(day.steps.items()) if step.state == DONE]
     dry = [] if day.dry_run else [step.number for step in done if steps.record(step).would_be_injected]
     passed = len(done) - len(dry)
-    besides = "; ".join([*_interventions(day), *(f"step {number} was a dry run of its monkey" for number in dry)])
+    besides = "; ".join([*_interventions(day), *(f"step {number} used a dry-run monkey" for number in dry)])
     if not passed:
         return (
             (ONLY_DRY, f"no fault was injected: {besides}")

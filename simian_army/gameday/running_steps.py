@@ -72,7 +72,7 @@ class StepExecutor(Protocol):
         ...
 
     def revert(self, runs: list[str], why: Reason) -> list[str]:
-        """Revert the faults of these runs and wait. Return the runs that still have active faults."""
+        """Revert these runs' faults and wait for the reverts. Return the runs that still have active faults."""
         ...
 
 
@@ -82,7 +82,7 @@ class RunningSteps(Struct):
     - ``day`` and ``halts`` are as of the last ``refresh``, which read the ledger up to row ``_read``.
     - ``is_attended``: a person can decide what to do after a halt, so a halt does not end the day.
     - ``stopped_by``: who is recorded as having stopped the day if ``stop`` is set without a stop command, such as the
-      user at a terminal; empty for a shutdown.
+      user at a terminal. If empty, the stop is attributed to a shutdown.
     - ``running``: the steps that have started and not ended; several if they overlap.
     - ``monitors``: the active steady-state monitors. ``broken``: why a steady state broke.
     """
@@ -172,7 +172,7 @@ class RunningSteps(Struct):
     def wait_for_end(self, number: int, halt: str = "") -> Ending | None:
         """Wait until all of a step's faults have ended, and compare the result with the expected one.
 
-        ``halt`` is the halt that caused them to be reverted, if any.
+        ``halt`` is the halt that caused the faults to be reverted, if any.
         """
         skipped_by = ""
         while not (record := self.record(self.refresh().step(number))).over:
@@ -222,7 +222,7 @@ class RunningSteps(Struct):
         return record
 
     def day_requests(self) -> list[RequestTotals]:
-        """Return the totals of the requests that were sent to measure the steady states in the game day's file."""
+        """Return the request totals from measuring the steady states that the game day's file defines."""
         return read_record(self.log.ledger.query(run=self.day.id, phase=Phase.CONCLUDED)).requests
 
     def evidence(self) -> str:
@@ -231,7 +231,7 @@ class RunningSteps(Struct):
         return evidence_text([*self.day_requests(), *of_monkeys])
 
     def begin_steady_state(self, number: int) -> Ending | None:
-        """Start measuring the steady state of a step or of the day. Return the problem if it prevents injection."""
+        """Start measuring the steady state of a step or of the day. Return any problem that prevents injection."""
         monitor = None if self.day.dry_run else self.steady_states(self.day.id, number)
         if monitor is None:
             return None
@@ -245,7 +245,7 @@ class RunningSteps(Struct):
         return next(filter(None, (monitor.state() for monitor in self.monitors.values())), None)
 
     def end_steady_state(self, number: int) -> Ending | None:
-        """Finish measuring a steady state, if it is monitored. Return the problem if it did not hold."""
+        """Finish measuring a steady state, if it is monitored. Return the problem if the steady state did not hold."""
         results = steady_state_result(self.conclude(number)) if number in self.monitors else []
         return next(((found.state, found.reason) for found in results), None)
 
@@ -286,7 +286,7 @@ class RunningSteps(Struct):
             monitor.record.speed_up()
 
     def _inject(self, number: int) -> None:
-        """Inject a step's faults. This can take minutes, so reverts proceed in the meantime."""
+        """Inject a step's faults. This can take minutes, so reverts are carried out concurrently."""
         self._speed_up()  # the ledger shows an injection only after it has taken effect
         injecting = in_background(partial(self.executor.run_step, self.plan.steps[number - 1], self.day, number))
         ended = set[str]()
@@ -313,7 +313,7 @@ class RunningSteps(Struct):
         return set(), NO_REASON
 
     def _revert_reason(self, state: str, why: str) -> Reason:
-        """Return the reason to record for the reverted faults. The reason's code determines their result."""
+        """Return the reason to record for the reverted faults. Its code determines the faults' result."""
         if state == STOPPED:
             return Reason(Code.REQUESTED, why)
         if self.broken:
@@ -327,12 +327,12 @@ class RunningSteps(Struct):
         return self.stopped(f"during step {number}") if self.stop.is_set() else self.steady_state_problem()
 
     def _drop_steady_state(self, number: int) -> Ending | None:
-        """Stop measuring the steady state of a step that ended without a result. Report only a violation."""
+        """Stop measuring the steady state of a step that ended without a result. Return only a violation, if any."""
         problem = self.end_steady_state(number)
         return problem if self.broken else None
 
     def _excuse(self, found: Result, record: RunRecord, skipped_by: str, halt: str) -> str:
-        """Return SKIPPED or HALTED if that explains why a step did not go as expected; else empty.
+        """Return SKIPPED or HALTED if a skip or halt explains why a step did not go as expected; otherwise empty.
 
         A step that failed is never excused.
         """
@@ -369,5 +369,5 @@ def _by_game_day(why: str) -> Reason:
 
 
 def not_reverted(runs: list[str]) -> str:
-    """Return a message that these runs still have active faults, with the command that reverts them."""
+    """Return a message saying that these runs still have active faults, with the command to revert them."""
     return f"not reverted yet: run {', '.join(runs)}; use `{simian('revert --all')}` to revert it"

@@ -45,7 +45,7 @@ def entry_for_request(monkeys: Monkeys, request: Json) -> ConfiguredMonkey:
     """Return the monkey for a step that is stored as a request in the ledger.
 
     Raises:
-        UsageError: as for ``entry_for_step``, or the request cannot be read.
+        UsageError: the request cannot be read, or ``entry_for_step`` rejects the step.
     """
     try:
         step = step_of(request)

@@ -24,7 +24,7 @@ class Step(Value):
     - ``pause``: the time before the next step. With ``ask``, the next step waits for a person instead.
     - ``overlap``: start the next step while this step's faults are still active.
     - ``lasts``: the expected duration, for display. Zero for one-time faults, and None if it equals ``hold``.
-    - ``traffic``: send requests to the affected workloads, even if the monkey does not.
+    - ``traffic``: send requests to the affected workloads, even if the monkey is not configured to.
     """
 
     name: str
@@ -75,7 +75,7 @@ def step_of(data: Mapping[str, Any]) -> Step:
 class GameDayPlan(Value):
     """A complete game day. ``digest`` is the SHA-256 of its file.
 
-    A plan without a file has a ``key``, which the ledger accepts only once, and ``file`` is then its display name.
+    A plan without a file has a ``key``, which the ledger accepts only once. ``file`` is then the plan's display name.
     """
 
     name: str

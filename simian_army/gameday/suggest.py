@@ -114,7 +114,7 @@ def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldo
 
 
 def _find_subject(monkeys: Monkeys, context: EngineContext, name: str) -> _Subject:
-    """Find the named workload on Kubernetes, or else on AWS."""
+    """Find the named workload on Kubernetes, falling back to AWS."""
     problems = []
     for platform, read in ((KUBERNETES, _on_kubernetes), (AWS, _on_aws)):
         if platform in monkeys.platforms:
@@ -212,7 +212,7 @@ class _Answers(Value):
         return cls({kind: found[kind] for kind, found in by_entry.items()}, by_monkey)
 
     def denied_now(self, steps: Sequence[SuggestedStep]) -> str:
-        """Explain a temporary denial that currently affects these steps; empty if there is none."""
+        """Describe a temporary denial that currently affects these steps; empty if there is none."""
         verdicts = [verdict for each in steps for verdict in denials(self.answers[each.step.fault].verdicts)]
         temporary = next(filter(_is_temporary, verdicts), None)
         if temporary is None:
@@ -268,7 +268,7 @@ def _by_monkey(suggested: SuggestedStep, answer: MonkeyAnswer | None) -> Suggest
 
 
 def _with_pauses(steps: Sequence[SuggestedStep], cooldown: object) -> tuple[list[SuggestedStep], str]:
-    """Add a pause for the cooldown between steps that inject faults. Return the steps and a note for the user.
+    """Insert a cooldown pause between steps that inject faults. Return the steps and a note for the user.
 
     If the cooldown is too long to wait for, the steps after the first fault get ``expect: any`` instead, so that a
     denial does not fail them.

@@ -61,7 +61,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         step = Step("An instance is lost", fault="instance-terminate", target=_any_member(target))
         yield (
             step,
-            "Machines fail. The remaining instances should carry the load until the group replaces the lost one.",
+            "Machines fail. The remaining instances should carry the load until the group adds a replacement.",
         )
     elif target.kind == "instance":
         step = Step("An instance is stopped", fault="instance-stop", target=named, hold=HOLD)
@@ -74,17 +74,17 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         )
     elif target.kind in ("database", "cache"):
         step = Step(f"The {target.kind} fails over", fault="db-failover", target=named)
-        yield step, "AWS also fails over during maintenance. Clients should find the new writer automatically."
+        yield step, "AWS also triggers failovers during maintenance. Clients should find the new writer automatically."
     elif target.kind == KIND:
         step = Step("The experiment runs", fault="fis", target=named, hold=_length(target) + FIS_NEEDS)
         yield step, "The experiment template defines the actions."
     else:
         step = Step("Traffic shifts away from a zone", fault="zone-shift", target=named, hold=ZONE_HOLD)
-        yield step, "The other zones should carry the load, as they must when one fails."
+        yield step, "The other zones should carry the load, as they would have to in a zone outage."
 
 
 def _any_member(target: Target) -> str:
-    """Return the name of the target's group, because its members may change before the game day."""
+    """Return the name of the target's group rather than of the target, which may be replaced before the game day."""
     return group_names(target)[1] if target.group else str(target)
 
 

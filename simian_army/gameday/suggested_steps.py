@@ -40,7 +40,8 @@ class WorkloadContext(Value):
     - ``pods``: its replica count.
     - ``service``: a Service that selects its pods. ``host``: an ExternalName Service in its namespace.
     - ``setting``: a ConfigMap that it uses, and one of that ConfigMap's keys.
-    - ``node``: the node that runs the most of its pods. ``zones``: the number of zones that its pods run in.
+    - ``node``: the node that runs the largest number of its pods.
+    - ``zones``: the number of zones that its pods run in.
     """
 
     workload: Target
@@ -60,7 +61,7 @@ class SuggestedStep(Value):
 
 
 def find_readable(platform: Platform, selector: Selector) -> Sequence[Target]:
-    """Return the targets that match the selector. If they cannot be read, log a warning and return none."""
+    """Return the targets that match the selector. If they cannot be read, log a warning and return nothing."""
     try:
         return platform.find(selector)
     except PlatformError as error:
@@ -102,12 +103,12 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
         (
             about.pods > 1,
             _held("A replica is missing", "scale-down", workload, to=about.pods - 1),
-            "While a pod is missing, the others carry its load.",
+            "While a pod is missing, the others should carry its load.",
         ),
         (
             config,
             _held("A setting is empty", "config-fault", f"configmap {scope}/{config}", key=key),
-            f"The workload uses the ConfigMap {config}. With an invalid value, it should keep working or alert.",
+            f"The workload uses the ConfigMap {config}. It should tolerate an invalid value or raise an alert.",
         ),
         (
             about.node,
@@ -117,7 +118,7 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
         (
             about.zones > 1,
             _held("A zone fails", "zone-outage", f"node {about.node}"),
-            f"The workload runs in {about.zones} zones, so it should survive the loss of one.",
+            f"The workload runs in {about.zones} zones, so it should survive the loss of one zone.",
         ),
     ]
     return [SuggestedStep(step, reason) for applies, step, reason in steps if applies]
@@ -140,7 +141,7 @@ def by_urgency(steps: Sequence[SuggestedStep], faults: Sequence[PastFault]) -> l
 
 
 def latest_outcomes(faults: Sequence[PastFault]) -> Mapping[str, PastFault]:
-    """Return the latest conclusive fault of each kind. ``faults`` must be sorted newest first."""
+    """Return the latest fault of each kind that had a conclusive result. ``faults`` must be sorted newest first."""
     return {fault.kind: fault for fault in reversed(faults) if fault.outcome != "inconclusive"}
 
 

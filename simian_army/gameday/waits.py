@@ -27,7 +27,7 @@ class Waiter(Struct):
     patience: timedelta
 
     def wait(self) -> Ending | None:
-        """Block until the next step may start or none is left. Return an `Ending` if the game day cannot continue."""
+        """Block until the next step may start or no steps remain. Return an `Ending` if the day cannot continue."""
         steps, clock = self.steps, self.steps.clock
         waited, until, deadline = None, clock.now(), 0.0
         while not (problem := self._end_halted()) and (reason := self._reason()):
@@ -48,7 +48,7 @@ class Waiter(Struct):
         return problem or self._lifted_halt()
 
     def _halt(self) -> Halt | None:
-        """Return the halt that blocks a game day that a person is attending, if any.
+        """Return the halt that blocks this game day, if the day is attended or is being held for a command.
 
         Even after a halt is lifted, it blocks the game day until a user sends the continue command.
         """
@@ -91,7 +91,7 @@ class Waiter(Struct):
         return (FOR_TIME, Reason(Code.OTHER, f"a pause of {span(step.pause)}")) if step.pause else None
 
     def _end_of_pause(self) -> datetime:
-        """Return when the pause ends, even if it started before an interruption."""
+        """Return the time at which the pause ends, even if the pause began before the game day was interrupted."""
         day, before = self.steps.day, self.steps.day.next_step - 1
         if day.wait and day.wait.what == FOR_TIME:
             return day.wait.until
@@ -114,7 +114,7 @@ class Waiter(Struct):
     def _lifted_halt(self) -> Ending | None:
         """End an unattended game day if the fleet was halted and resumed during the wait.
 
-        Guards handle an active halt.
+        A halt that is still active is left to the guards.
         """
         steps, day = self.steps, self.steps.day
         halt = steps.halts.since(max(day.led_since, day.released_at))
@@ -122,5 +122,5 @@ class Waiter(Struct):
             return None
         return (
             CUT_SHORT,
-            f"before step {day.next_step} the fleet was {halt}. A game day does not resume automatically after a halt",
+            f"before step {day.next_step}, the fleet was {halt}. A game day does not resume automatically after a halt",
         )

@@ -65,7 +65,7 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
     usual_length = independent_length([difference(metric, value, usual) for value in unaffected])
     problem = ""
     if rules.planned // length < needed:
-        problem = f"changes too slowly to judge in {rules.planned} samples: plan at least {needed * length}"
+        problem = f"changes too slowly to judge in {rules.planned} samples: plan at least {needed * length} samples"
     elif abs(typical) > (allowed := margin(metric) / 2):
         means = [difference(metric, a, u) for a, u in paired_means(affected, unaffected, length)]
         found = interval([value for value in means if value is not None], 0, error=CHANCE)
@@ -79,6 +79,6 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
 
 
 def median(values: Sequence[float]) -> float:
-    """Return the median. Importing ``statistics`` would take longer than importing the rest of the judge."""
+    """Return the median without using ``statistics``, which takes longer to import than the rest of the judge."""
     ordered = sorted(values)
     return (ordered[len(ordered) // 2] + ordered[~(len(ordered) // 2)]) / 2

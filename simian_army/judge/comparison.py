@@ -34,10 +34,10 @@ RESULTS: dict[Verdict, SteadyStateResult] = {"pass": "held", "fail": "broken", "
 class ComparisonSettings(Value):
     """The judge's settings for one monkey's faults. Calling the object returns the judge for one run.
 
-    - ``metrics``: one for each query of the source. ``every``: seconds between samples.
-    - ``control``: the names of the unaffected members; empty for the rest of the group.
-    - ``undecided``: the names of metrics without an explicit role. If such a query returns several series, they count
-      towards the score, and none of them can fail the comparison on its own.
+    - ``metrics``: one for each query of the metrics source. ``every``: seconds between samples.
+    - ``control``: the names of the unaffected members; if empty, the rest of the group is used.
+    - ``undecided``: the names of metrics without an explicit role. If such a metric's query returns several series,
+      they count towards the score, but none of them can fail the comparison on its own.
     - ``recovery_limit``: seconds allowed for the members to return to their baseline.
     """
 
@@ -78,7 +78,7 @@ class RunComparison(Struct):
     """Compares affected and unaffected members for one run: before, during and after its faults.
 
     - ``affected``: the names of the members that each fault affects, by target id. ``group``: all members, by name.
-    - ``until``: when the fault ended, as Unix time. ``resumed``: when the first sample after that started.
+    - ``until``: when the fault ended, as Unix time. ``resumed``: the start of the first sample after the fault.
     - ``fine``, ``detail`` and ``score`` hold the latest result.
     """
 

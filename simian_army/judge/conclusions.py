@@ -56,7 +56,10 @@ class MetricConclusion(Value):
 def conclude_metric(
     metric: Metric, affected: Series, unaffected: Series, rules: Rules, length: int | None
 ) -> MetricConclusion:
-    """Judge a metric on all its samples. ``length`` samples are averaged into one; None estimates that number."""
+    """Judge a metric on all its samples. Every ``length`` samples are averaged into one.
+
+    If ``length`` is None, it is estimated.
+    """
     differences = [difference(metric, a, u) for a, u in zip(affected, unaffected, strict=True)]
     present = sum(value is not None for value in differences)
     result = MetricResult(metric.name, metric.role, "missing", "", margin=in_units(metric, margin(metric)))
@@ -68,7 +71,7 @@ def conclude_metric(
     pairs = _pairs(metric, affected, unaffected, length)
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
-        alike = f", because consecutive samples are correlated and {length} count as one" if length > 1 else ""
+        alike = f", because consecutive samples are correlated and every {length} count as one" if length > 1 else ""
         reason = f"too few samples: {len(differences)} of the {FEWEST * length} required{alike}"
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)
@@ -151,8 +154,8 @@ def _chance_of_sign(differences: Sequence[float], limit: float) -> float:
 def _doubt(metric: Metric, pairs: Pairs, result: MetricResult) -> MetricConclusion:
     """Return the conclusion for a metric that appears to have regressed, with its p-value.
 
-    The worst of a thousand metrics often has an underestimated autocorrelation, so pass ``pairs`` that are averaged
-    over longer periods.
+    Among many metrics, the one that looks worst often has its autocorrelation underestimated. The caller should
+    therefore pass ``pairs`` that are averaged over longer periods.
     """
     limit, differences = margin(metric), _differences(metric, pairs)
     busy = _busy(differences, pairs)
@@ -181,6 +184,6 @@ def correct_for_chance(conclusions: Sequence[MetricConclusion]) -> list[MetricRe
             if is_certain or i in stand_out:
                 results[i] = replace(results[i], is_fatal=is_certain and conclusions[i].is_past_fatal)
             else:
-                reason = f"{results[i].reason}; among {len(among)} metrics, this may be due to chance"
+                reason = f"{results[i].reason}; with {len(among)} metrics compared, this may be due to chance"
                 results[i] = replace(results[i], status="inconclusive", reason=reason)
     return results

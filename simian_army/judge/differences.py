@@ -128,7 +128,7 @@ def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
     if metric.absolute is not None or count * 4 <= len(affected):
         return ""
     samples = f"{count} of {len(affected)} samples"
-    return f"above 0 in {samples} where unaffected members are 0; a percentage of 0 is undefined, so {AMOUNT}"
+    return f"above 0 in {samples} where unaffected members report 0; a percentage of 0 is undefined, so {AMOUNT}"
 
 
 def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:

@@ -1,7 +1,7 @@
 """Detect a regression that affects only part of an analysis, because it starts late or comes in bursts.
 
 A test over all samples dilutes such a regression, and mistakes the step in the data for autocorrelation. This module
-finds the worst run of samples (Page's CUSUM) and compares it with the noise of the remaining ones. Its constants are
+finds the worst run of samples (Page's CUSUM) and compares it with the noise of the other samples. Its constants are
 calibrated by simulation: run ``python -m benchmarks.rollouts`` after changing them.
 """
 

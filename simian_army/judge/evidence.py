@@ -1,8 +1,9 @@
 """Sequential evidence of harm, which stays valid when it is checked after every sample.
 
 Repeating an ordinary test after each sample inflates its false-positive rate. An E-value avoids that: if affected
-members are worse by the margin with probability at most 1/2, the chance that it ever reaches 20 is at most 1 in 20,
-however often it is checked (Ville's inequality). Here each sample is a bet on a coin toss: did it exceed the margin?
+members are worse by the margin with probability at most 1/2, the chance that the E-value ever reaches 20 is at most
+1 in 20, however often it is checked (Ville's inequality). Each sample is treated as a bet on a coin toss: whether it
+exceeds the margin.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ def samples_needed(threshold: float) -> int:
 def convincing(values: Sequence[float], false_share: float = 0.05) -> set[int]:
     """Return the indexes of the significant E-values, at a false discovery rate of ``false_share``.
 
-    The method is that of Benjamini and Hochberg for E-values (Wang and Ramdas 2022). Metrics may depend on each other.
+    This is the Benjamini-Hochberg procedure for E-values (Wang and Ramdas 2022). Metrics need not be independent.
     """
     order = sorted(range(len(values)), key=values.__getitem__, reverse=True)
     found = [rank for rank, i in enumerate(order, 1) if values[i] * rank * false_share >= len(values)]

@@ -84,7 +84,8 @@ def _distribution(count: int) -> tuple[float, ...]:
 def chance_of_mean(values: Sequence[float], limit: float) -> float:
     """Return the p-value of a one-sided t-test that the mean exceeds the limit.
 
-    With few samples it can be much smaller than a rank test's, because it uses each sample's distance from the limit.
+    With few samples, this p-value can be much smaller than a rank test's, because the t-test uses each sample's
+    distance from the limit.
     """
     count, mean = len(values), sum(values) / len(values)
     spread = math.hypot(*(value - mean for value in values)) / math.sqrt(count)
@@ -108,7 +109,7 @@ def _student_share(angle: float, freedom: int) -> float:
 def standing_out(chances: Sequence[float], false_share: float = 0.05) -> set[int]:
     """Return the indexes of the significant p-values, at a false discovery rate of ``false_share``.
 
-    The method is that of Benjamini and Hochberg.
+    This is the Benjamini-Hochberg procedure.
     """
     order = sorted(range(len(chances)), key=chances.__getitem__)
     found = [rank for rank, i in enumerate(order, 1) if chances[i] * len(chances) <= rank * false_share]

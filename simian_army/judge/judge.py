@@ -89,7 +89,7 @@ class Judge:
     def add_sample(self, affected: Series, unaffected: Series) -> Interim:
         """Add one sample of each metric, and return whether to stop. Repeated checks do not add false positives.
 
-        Once there is a reason to stop, every later call returns it.
+        Once there is a reason to stop, every later call returns the same reason.
         """
         self._samples += 1
         self._recoveries = None
@@ -109,8 +109,8 @@ class Judge:
     def add_sample_after(self, affected: Series, unaffected: Series) -> Recovery:
         """Add one sample of each metric from after the fault, and return the recovery state.
 
-        Every metric that can fail the comparison on its own must recover. If a low score ended the fault, so must all
-        metrics that regressed.
+        Every metric that can fail the comparison on its own must recover. If a low score ended the fault, all metrics
+        that regressed must recover too.
         """
         if self._recoveries is None:
             worse = self._worse_now() if self._stop and self._stop.cause == "score" else set()
@@ -138,7 +138,7 @@ class Judge:
         return max(len(self._recoveries or self._deciding), 1) / self.rules.false_stops
 
     def evidence(self) -> list[float]:
-        """Return each metric's E-value so far. Reaching ``threshold`` stops the fault."""
+        """Return each metric's E-value so far. The fault is stopped if a value reaches ``threshold``."""
         return [track.evidence for track in self._tracks]
 
     def conclude(self) -> Judgement:

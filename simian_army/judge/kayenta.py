@@ -1,6 +1,6 @@
 """The rules of Kayenta's NetflixACAJudge, for users who migrate from Spinnaker and want the same results.
 
-Kayenta compares two unpaired samples and ignores when each value was measured. So it needs more samples than this
+Kayenta compares two unpaired samples and ignores when each value was measured, so it needs more samples than this
 project's judge, and must not be run repeatedly during a fault. Our confidence limits are exact, while Kayenta's have an
 error of 0.0001. The rules are those of spinnaker/kayenta, Apache License 2.0, at commit a69573be.
 """
@@ -131,7 +131,7 @@ def judge_series(
     Kayenta's verdict "marginal" becomes ``inconclusive``.
 
     A metric with the role ``guard`` is critical, and a required metric must have data. ``ratio`` is the allowed
-    increase. The metrics that ``preset`` names use Kayenta's default ``Options``: any significant change counts, in
+    increase. The metrics listed in ``preset`` use Kayenta's default ``Options``: any significant change counts, in
     either direction.
     """
     rules = rules or Rules()
@@ -179,7 +179,7 @@ def _result(metric: Metric, found: Classification) -> MetricResult:
 
 
 def _name_bad(results: Sequence[MetricResult]) -> str:
-    """Describe the first regressed metric, or else the first without data, and count the others; empty if all pass."""
+    """Describe the first regressed metric (or the first without data), and count the others; empty if all pass."""
     bad = [result for result in results if result.status == "harmed"] or [
         result for result in results if result.status == "missing"
     ]

@@ -32,7 +32,7 @@ class KeptAnswers(Value):
     def add(self, compared: Compared, rules: Rules, began: float, namespace: str = "") -> Compared:
         """Store a conclusive result, and return it with the cumulative regressions since the baseline included.
 
-        ``began`` is the new release's start, as Unix time.
+        ``began`` is the Unix time at which the new release started.
 
         If the history cannot be used, a ``pass`` becomes ``inconclusive``: the cumulative regression is unknown.
         """

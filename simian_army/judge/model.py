@@ -38,8 +38,10 @@ class Metric(Value):
       error rate, need one, because a percentage of 0 is undefined.
     - ``fatal``: if the metric is clearly this many times worse, the comparison fails regardless of the other metrics.
     - ``limit``: a deciding metric stops the fault if affected members exceed this value in two consecutive samples.
-    - ``group``: metrics of a group share its weight in the score, so that 50 CPU metrics do not outvote one SLO.
-    - ``required``: missing data lowers the score. Optional metrics are skipped if they have no data before the fault.
+    - ``group``: the metrics in a group share the group's weight in the score, so that 50 CPU metrics do not outvote one
+      SLO.
+    - ``required``: if True, missing data lowers the score. Optional metrics are skipped if they have no data before the
+      fault.
     """
 
     name: str
@@ -59,14 +61,12 @@ class Metric(Value):
 
     def __post_init__(self) -> None:
         if not 1 < self.ratio < math.inf:
-            raise ValueError(
-                f"metric {self.name}: ratio is {self.ratio}, but must be above 1, such as 1.1 to allow 10 % more"
-            )
+            raise ValueError(f"metric {self.name}: ratio is {self.ratio}, but must be above 1 (1.1 allows 10 % more)")
         if self.absolute is not None and not 0 < self.absolute < math.inf:
             raise ValueError(f"metric {self.name}: absolute is {self.absolute}, but must be greater than 0")
         if not 1 < self.fatal < math.inf:
             raise ValueError(
-                f"metric {self.name}: fatal is {self.fatal}, but must be above 1, such as 3 for three times worse"
+                f"metric {self.name}: fatal is {self.fatal}, but must be above 1 (3 means three times worse)"
             )
 
 
@@ -98,7 +98,7 @@ class Rules(Value):
                 f"invalid {self}: false_stops and coverage must be fractions, and planned and gap must be counts"
             )
         if not 0 <= self.fail_score < self.pass_score <= 100:
-            raise ValueError(f"invalid {self}: fail_score must be below pass_score, and both between 0 and 100")
+            raise ValueError(f"invalid {self}: fail_score must be below pass_score, and both must be from 0 to 100")
 
 
 class Interim(Value):
@@ -117,13 +117,14 @@ class Interim(Value):
 class MetricResult(Value):
     """The result of one metric.
 
-    - ``difference``, ``low``, ``high``: the typical difference and its 98 % interval: affected divided by unaffected
-      (1.2 is 20 % more), or affected minus unaffected if the margin is absolute. ``margin`` is the threshold.
+    - ``difference``, ``low``, ``high``: the typical difference and its 98 % interval. The difference is affected
+      divided by unaffected (1.2 is 20 % more), or affected minus unaffected if the margin is absolute. ``margin`` is
+      the threshold.
     - ``is_fatal``: the regression is large enough to fail the comparison on its own.
     - ``samples``: the number of samples compared. Each is the mean of ``length`` measurements, to reduce
       autocorrelation.
-    - ``affected``, ``unaffected``: the measurements over time, for deciding and harmed metrics only. None means no
-      data.
+    - ``affected``, ``unaffected``: the measurements over time, only for metrics that are deciding or have regressed.
+      None means no data.
     - ``evidence``: the statistical evidence of harm (an E-value) after each measurement. 1 is neutral, and reaching
       ``Judgement.threshold`` ends the fault. Values are None before and after the fault, and the sequence is empty when
       releases are compared.

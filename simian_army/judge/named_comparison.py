@@ -34,7 +34,7 @@ _STRING = r'"(?:\\.|[^"\\])*"?'  # an unclosed string also matches, which keeps 
 
 
 class ComparisonRequest(Value):
-    """The releases to compare, and the Unix times from which their samples count.
+    """The releases to compare, and the Unix times from which their samples are used.
 
     All samples since the rollout attempt started (``attempt_began``) can make the new release fail, but only those
     since the current rollout step started (``step_began``) count towards a pass.
@@ -63,9 +63,9 @@ class _Samples(Value):
 class NamedComparison(Value):
     """Compares releases using ``settings``, whose rules set the number of samples needed to pass.
 
-    Times are in seconds: ``last`` is the longest window to read, ``warm_up`` is ignored at the start of a release or
-    step, and ``timeout`` limits each request. ``kept`` stores earlier results; if it is None, small regressions are not
-    added up across releases.
+    Times are in seconds: ``last`` is the longest window to read, ``warm_up`` is the period to ignore at the start of a
+    release or step, and ``timeout`` limits each request. ``kept`` stores earlier results; if it is None, small
+    regressions are not added up across releases.
     """
 
     name: str
@@ -115,7 +115,7 @@ class NamedComparison(Value):
         return before.buckets.end, self._judge(samples, before.buckets.end)
 
     def _judge(self, samples: _Samples, start: float) -> Compared:
-        """Judge the samples that follow the warm-up after the Unix time ``start``.
+        """Judge the samples since the Unix time ``start``, skipping the warm-up.
 
         Raises:
             UsageError: the query results cannot be compared.
@@ -167,7 +167,7 @@ class NamedComparison(Value):
         if any(not source.missing or source.missing[n] is None for n in self._witnesses()):
             return f"{source} {absent}"
         fix = "add a metric that has data only while the release runs, such as (errors or vector(0)) / requests"
-        return f"{source} {absent}, or only default values that a nonexistent release also has: {fix}"
+        return f"{source} {absent}, or only default values that would also be returned for a nonexistent release: {fix}"
 
 
 def _has_fallback(query: str) -> bool:
@@ -191,6 +191,6 @@ def _first_after_gap(running: Sequence[bool]) -> int | None:
 
 
 def _slice(found: ByLabels, first: int, end: int) -> ByLabels:
-    """Return part of each series, omitting those that have no data in it."""
+    """Return samples ``first`` to ``end`` of each series, omitting series that have no data in that range."""
     parts = {labels: series[first:end] for labels, series in found.items()}
     return {labels: part for labels, part in parts.items() if any(value is not None for value in part)}

@@ -2,7 +2,7 @@
 
 The pods or instances that the fault affected are compared with the unaffected ones, so a change in load that affects
 all of them cancels out. Any difference that existed before the fault is subtracted. However, if the unaffected ones are
-also worse than ever before, the metric has not recovered.
+also worse than at any time before the fault, the metric has not recovered.
 """
 
 from __future__ import annotations

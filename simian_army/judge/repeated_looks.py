@@ -2,9 +2,9 @@
 
 A confidence interval is right in 99 of 100 single checks, but repeated checks inflate the false-positive rate. So each
 metric is decided by an E-value, which reaches 1/p by chance in at most a fraction p of releases, however often it is
-checked. It is the t-statistic mixed over effect sizes (Lai 1976; one-sided as in Wang and Ramdas 2024).
+checked. The E-value is the t-statistic mixed over effect sizes (Lai 1976; one-sided as in Wang and Ramdas 2024).
 
-A regression that affects only some of the samples is left to ``episodes.py``.
+A regression that affects only some of the samples is detected by ``episodes.py``.
 
 No state is kept between checks: the same samples give the same result.
 """

@@ -15,8 +15,8 @@ from simian_army.judge.model import Metric, MetricResult, MetricStatus, Rules
 class Track:
     """One metric's samples and its evidence of harm so far. Without a ``baseline``, each sample counts as independent.
 
-    - ``without_data``, ``past_limit``: the number of latest consecutive samples that have no data, or exceed the limit.
-    - ``harm``: why the metric has already failed; empty if the final test decides.
+    - ``without_data``, ``past_limit``: how many of the latest samples in a row have no data, or exceed the limit.
+    - ``harm``: why the metric has already failed; empty if it has not, in which case the final test decides.
     """
 
     def __init__(self, metric: Metric) -> None:
@@ -50,7 +50,7 @@ class Track:
     def evidence(self) -> float:
         """The statistical evidence of harm so far, as an E-value.
 
-        A value of 1 is neutral. A harmless fault reaches 20 by chance in at most 5 % of runs.
+        A value of 1 is neutral. For a harmless fault, the value reaches 20 by chance in at most 5 % of runs.
         """
         return 0.0 if self.problem else evidence(self.test.samples, self.test.worse)
 
@@ -58,8 +58,8 @@ class Track:
     def spill_over_evidence(self) -> float:
         """The evidence that the fault also harms the pods or instances that it did not target.
 
-        Their samples are compared with the baseline from before the fault. The result is an E-value: the larger it is,
-        the stronger the evidence. It is 0 if there is no baseline value.
+        The samples of those members are compared with the baseline from before the fault. The result is an E-value: the
+        larger it is, the stronger the evidence. It is 0 if there is no baseline value.
         """
         return evidence(self.spill_over.samples, self.spill_over.worse) if self.spill_over else 0.0
 

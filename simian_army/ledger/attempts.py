@@ -50,7 +50,7 @@ _new_attempt = constructor(Attempt)
 
 
 class FaultHistory(Struct):
-    """Reads faults from the ledger, with a cache because guards query it before every fault.
+    """Reads faults from the ledger and caches them, because guards query them before every new fault.
 
     Only new and previously active faults are read again, because the rows of ended faults never change.
 
@@ -84,7 +84,7 @@ class FaultHistory(Struct):
         return [found[seq] for seq in sorted(found)]
 
     def _update(self, connection: Connection, since: datetime) -> None:
-        """Read new faults, or reload if the requested start time is earlier than the cache covers."""
+        """Read new faults, or reload the cache if it does not reach back to ``since``."""
         if since < self.since:
             self.faults, self.since, self.last = {}, since, 0
         last = connection.value("SELECT max(seq) FROM events") or 0

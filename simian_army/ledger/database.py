@@ -1,4 +1,4 @@
-"""Code shared by SQLite and PostgreSQL: transactions, connection pooling, and errors with advice."""
+"""Code shared by SQLite and PostgreSQL: transactions, connection pooling, and errors that suggest a fix."""
 
 from __future__ import annotations
 
@@ -122,13 +122,13 @@ class Database(ABC):
 
     @contextmanager
     def write_many(self) -> Iterator[Connection]:
-        """Begin a bulk write transaction, which may take a long time. Only connecting has a timeout."""
+        """Begin a bulk write transaction, which may take a long time. Only the connection attempt can time out."""
         with self._transaction(write=True) as connection:
             yield connection
 
     @contextmanager
     def read_many(self) -> Iterator[Connection]:
-        """Begin a bulk read transaction, which may take a long time. Only connecting has a timeout."""
+        """Begin a bulk read transaction, which may take a long time. Only the connection attempt can time out."""
         with self._transaction() as connection:
             yield connection
 
@@ -159,7 +159,7 @@ class Database(ABC):
     @contextmanager
     def _slot(self) -> Iterator[None]:
         if not self._slots.acquire(timeout=self.max_wait):
-            raise LedgerError(f"the ledger {self.label}: all {MAX_CONNECTIONS} connections are busy: try again")
+            raise LedgerError(f"all {MAX_CONNECTIONS} connections to the ledger {self.label} are busy: try again")
         try:
             yield
         finally:
@@ -209,7 +209,7 @@ _ADVICE = (
     ("disk is full", "free some disk space and try again"),
     ("no such table", "a table is missing: restore the file and its .head file from a backup"),
     ("append-only", "the ledger is append-only, and an attempt to change a row was rejected"),
-    ("Connection refused", "no server is listening there: start it, or correct the host and port"),
+    ("Connection refused", "no server is listening at that address: start PostgreSQL, or correct the host and port"),
     ("authentication failed", "specify the correct user and password, as in postgresql://USER:${env:NAME}@HOST/DB"),
     ("no password supplied", "specify the password, as in postgresql://USER:${env:NAME}@HOST/DB"),
     ('role "', "create this user in PostgreSQL, or correct its name"),

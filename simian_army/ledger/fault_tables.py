@@ -1,8 +1,8 @@
 """Maintain the derived tables of active faults and outcomes, so that queries need not read every event.
 
 ``open_faults`` has a row for each fault from INTENDED until the event that ends it. The outcomes table, named
-``lines``, lists the faults that are not judged yet and the groups stopped by a failed fault. A stopped group receives
-no faults until the run is analysed with `simian analyse`.
+``lines``, lists the faults that have not been judged yet, and the groups that were stopped by a failed fault. A stopped
+group receives no faults until the run is analysed with `simian analyse`.
 """
 
 from __future__ import annotations
@@ -141,7 +141,8 @@ def stopped_groups(connection: Connection) -> list[tuple[Row, StoppedGroup]]:
 def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent | None]]:
     """Return the INTENDED event of each fault without an outcome, oldest first.
 
-    Each is paired with the latest event that ended the fault or reported it as stuck, or with None.
+    Each event is paired with the latest event that ended the fault or reported it as stuck, or with None if there is no
+    such event.
     """
     intents: dict[tuple[str, str], AuditEvent] = {}
     ends: dict[tuple[str, str], AuditEvent] = {}
@@ -154,7 +155,8 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
     """Return a ledger row number after which this monkey has no faults with a failed outcome; 0 if it never had any.
 
-    A failure is either still in the outcomes table, or was cleared by `simian analyse`, whose event has a later row.
+    A failure is either still in the outcomes table, or was cleared by `simian analyse`, whose event comes later in the
+    ledger.
     """
     return max(connection.value(query, entry=entry) or 0 for query in (_LAST_STOP, _LAST_ANALYSIS))
 

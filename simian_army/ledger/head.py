@@ -121,7 +121,7 @@ class HeadFile:
 
     @contextmanager
     def _locked(self) -> Iterator[bool]:
-        """Lock the file's directory, because each write replaces the file.
+        """Lock the file's directory rather than the file itself, because each write replaces the file.
 
         Yield False if another process still holds the lock after 2 seconds.
         """

@@ -134,7 +134,7 @@ class SqlLedger(Struct):
             if newest:
                 ledger._check_key(
                     newest,
-                    "use the key that the ledger was created with; if you already do, the row has been modified",
+                    "use the key that the ledger was created with; if the key is correct, the row has been modified",
                 )
         except BaseException:
             ledger.close()
@@ -167,8 +167,8 @@ class SqlLedger(Struct):
     ) -> tuple[AuditEvent | None, Sequence[Verdict]]:
         """Store an INTENDED event if its target has no active fault and ``recheck`` allows it.
 
-        ``recheck`` runs in the same transaction, so that no other process can use up a budget in between. It sees the
-        faults since ``since``, by default those of the last 8 days.
+        ``recheck`` runs in the same transaction, so that no other process can use up a budget in between. It receives
+        the faults from ``since`` onwards, which by default covers the last 8 days.
 
         Returns:
             The stored event, or None and the verdicts that denied it.
@@ -222,7 +222,8 @@ class SqlLedger(Struct):
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
         """Return the INTENDED event of each fault without an outcome, oldest first.
 
-        Each is paired with the latest event that ended the fault or reported it as stuck, or with None.
+        Each event is paired with the latest event that ended the fault or reported it as stuck, or with None if there
+        is no such event.
         """
         with self.database.read() as connection:
             return find_unjudged(connection)
@@ -254,7 +255,7 @@ class SqlLedger(Struct):
             since: the earliest event time.
             after: only events after this sequence number.
             json: a substring of the events' JSON data. The result may include a few false matches.
-            newest_first: whether to reverse the order.
+            newest_first: if True, yield the newest event first.
         """
         columns = [column for column in _MOST_SELECTIVE_FIRST if filters.get(column)]
         conditions = ["seq > :first", "seq <= :last", *(f"{column} = :{column}" for column in columns[:1])]
@@ -293,7 +294,7 @@ class SqlLedger(Struct):
     def _read_in(
         self, column: str, ids: Collection[str], conditions: Sequence[str] = (), filters: Mapping[str, object] = {}
     ) -> Sequence[AuditEvent]:
-        """Return the events with one of these ids in a column, in order."""
+        """Return the events whose ``column`` holds one of these ids, in order."""
         wanted, rows = sorted(ids), list[Row]()
         for start in range(0, len(wanted), _PAGE):
             names = {f"id_{number}": each for number, each in enumerate(wanted[start : start + _PAGE])}
@@ -351,7 +352,7 @@ class SqlLedger(Struct):
     def start_of_runs(self, since: datetime) -> int:
         """Return a row number that precedes every event of the runs that were active at or after this time.
 
-        Return 0 if there are very many such runs, because scanning all rows is then faster than finding their earliest
+        Return 0 if there are too many such runs, because scanning all rows is then faster than finding their earliest
         event.
         """
         first, newest = self.first_seq(since), self.last_seq()
@@ -375,7 +376,7 @@ class SqlLedger(Struct):
     def verify(self, after: int = 0) -> Sequence[str]:
         """Return one line for each sign of tampering in the ledger, with its row number.
 
-        With ``after``, only the rows after that row number are checked.
+        If ``after`` is given, only the rows after that row number are checked.
         """
         with self.database.read_many() as connection:
             return find_problems(connection, self.key, self.head_file, after)
@@ -446,15 +447,15 @@ class SqlLedger(Struct):
         if has_valid_hash(self.key, newest):
             return
         hint = hint or (
-            f"use the key that the ledger was created with; if you already do, `{simian('audit verify')}` shows "
-            "the modified row"
+            "use the key that the ledger was created with; if the key is correct, run "
+            f"`{simian('audit verify')}` to find the modified row"
         )
         raise LedgerError(
-            f"the ledger {self.database.label}: its newest row was not written with this fleet key: {hint}"
+            f"the newest row of the ledger {self.database.label} was not written with this fleet key: {hint}"
         )
 
     def _begin_missing_head(self, newest: Row) -> None:
-        """Create this machine's head file for a PostgreSQL ledger if the file is missing, recording the newest row.
+        """Record the newest row of a PostgreSQL ledger in a new head file, if this machine does not have one.
 
         The file may be missing because other machines wrote the ledger.
         """
@@ -480,7 +481,7 @@ def _default_head(database: Database) -> Path:
 
 
 def _without_index(columns: Iterable[str], since: datetime | None) -> list[str]:
-    """Return conditions that only filter the rows found by another condition, without using an index.
+    """Return SQL conditions that use no index, and so only filter the rows that another condition finds.
 
     SQLite does not know which index is the most selective, but it never uses one for an expression.
     """

@@ -34,7 +34,7 @@ def copy_ledger(old: SqlLedger, new: SqlLedger, progress: Progress) -> Sequence[
     retried after an interruption. ``old`` is not modified.
 
     Returns:
-        The signs of tampering in ``old``, which were copied to ``new`` too, in the format of ``SqlLedger.verify``.
+        The signs of tampering in ``old``, in the format of ``SqlLedger.verify``. The affected rows are copied too.
 
     Raises:
         UsageError: ``new`` has events that are not in ``old``.
@@ -118,7 +118,7 @@ def _insert(connection: Connection, name: str, rows: Sequence[Row]) -> None:
 
 
 def _is_same(old: SqlLedger, connection: Connection) -> bool:
-    """Return whether every table has the same rows in ``old`` as in the copy that ``connection`` accesses."""
+    """Return whether every table has the same rows in ``old`` as in the copy, which is read through ``connection``."""
     with old.database.read_many() as source:
         same_events = all(one == other for one, other in zip(_each(source), _each(connection), strict=False))
         return same_events and all(

@@ -1,4 +1,4 @@
-"""The PostgreSQL ledger backend: one order of events across all processes, and a five-second limit per call.
+"""The PostgreSQL ledger backend: events are ordered across all processes, and calls time out after five seconds.
 
 PostgreSQL has the same tables and hash chain as SQLite.
 
@@ -6,7 +6,7 @@ PostgreSQL has the same tables and hash chain as SQLite.
   lock until it commits; a table lock would also block vacuum. Writes use READ COMMITTED, because a snapshot taken
   before the lock would miss rows. Reads use REPEATABLE READ.
 - **Timeouts.** A hung server does not enforce its own ``statement_timeout``. So the client tracks the deadline too, and
-  closes the connection when it passes.
+  closes the connection when the deadline passes.
 - **Lost responses.** If a COMMIT gets no response, the event may or may not be stored. Retried events have a key
   derived from their content, so the retry finds the first write.
 
@@ -169,7 +169,7 @@ class TimeLimit(threading.local):
             self._deadline = outer_deadline
 
     def seconds_left(self) -> float:
-        """Return the seconds that a call may still wait, at most ``TIMEOUT``."""
+        """Return how many more seconds a call may wait, at most ``TIMEOUT``."""
         return min(TIMEOUT, self._deadline - self._clock.monotonic())
 
     def watch(self, steps: Generator[Any, Any, T]) -> Generator[Any, Any, T]:

@@ -30,7 +30,7 @@ FIRST_PREVIOUS = "0" * 64
 def to_row(event: AuditEvent) -> Row:
     """Convert an event to a row without ``hash``.
 
-    ``name`` and ``scope`` are copied from its data for use in queries.
+    ``name`` and ``scope`` are copied from the event's data for use in queries.
 
     Raises:
         LedgerError: the event has a time without a time zone, data that is not JSON, or text that is not valid Unicode.
@@ -210,7 +210,7 @@ def _data_to_json(event: AuditEvent) -> str:
     try:
         return canonical_json(dict(event.data))
     except (TypeError, ValueError, RecursionError) as error:
-        raise LedgerError(f"the data of {event.phase} in run {event.run} is not JSON: {error}") from error
+        raise LedgerError(f"the data of the {event.phase} event in run {event.run} is not JSON: {error}") from error
 
 
 def _data_from_json(text: str, decoder: msgspec.json.Decoder[Any] = _ALL_KEYS) -> Json:

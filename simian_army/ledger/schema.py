@@ -1,7 +1,7 @@
 """Create the ledger's tables, and migrate those of older versions.
 
 ``events`` is the ledger itself. ``open_faults`` and ``lines`` are derived from it and written in the same transaction,
-to make queries for active faults fast. `simian audit verify` compares them with the events.
+to make queries for active faults fast. `simian audit verify` compares these two tables with the events.
 """
 
 from __future__ import annotations

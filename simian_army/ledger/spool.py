@@ -136,7 +136,7 @@ class FileSpool(Value):
         try:
             with _open(beside(self.path, "lock")) as file:
                 if not lock_file(file):
-                    raise LedgerError(f"the spool {self.path} is locked by another process: find it with fuser")
+                    raise LedgerError(f"the spool {self.path} is locked by another process: use fuser to identify it")
                 yield
         except OSError as error:
             raise LedgerError(f"the spool {self.path}: {error}; grant this user write permission there") from error
@@ -144,7 +144,7 @@ class FileSpool(Value):
 
 @contextmanager
 def _open(path: Path) -> Iterator[int]:
-    """Open a file for reading and writing, or create it so that only its owner can read it."""
+    """Open a file for reading and writing. A missing file is created, readable only by its owner."""
     is_new = not path.exists()
     file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:

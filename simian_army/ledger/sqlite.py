@@ -1,4 +1,4 @@
-"""The SQLite ledger backend: durable after each commit, and safe with several writing processes."""
+"""The SQLite ledger backend: durable after each commit, and safe for several processes to write to."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def _read_only_uri(file: Path) -> str:
 
     Even in read-only mode, SQLite creates two side files (``-wal`` and ``-shm``), and only a writable connection
     removes them on close. Where SQLite cannot create them, such as on a read-only volume, the URI must declare that
-    there are no writers. That is true if the side files are missing.
+    there are no writers. That declaration is safe if the side files are missing.
     """
     uri = file.absolute().as_uri()
     if file.with_name(f"{file.name}-wal").exists():
@@ -105,7 +105,7 @@ def _read_only_uri(file: Path) -> str:
 
 
 def _decode(text: bytes) -> str:
-    """Decode a column leniently: a tampered one may contain invalid UTF-8, and verification must continue."""
+    """Decode a column leniently, so that verification continues even if tampering has left invalid UTF-8."""
     return text.decode(errors="surrogateescape")
 
 
@@ -119,10 +119,10 @@ def _database_file(url: DatabaseUrl) -> Path:
 
 
 def _keep_private(file: Path) -> None:
-    """Create the file readable only by its owner, since it stores values that faults replaced, such as passwords.
+    """Create the file with owner-only access, because it stores the values that faults replace, such as passwords.
 
-    Version 0.1.0 created it world-readable, so that permission is removed. Group permissions are left alone. SQLite
-    gives its side files the same mode.
+    Version 0.1.0 made the file world-readable, so access for other users is removed from an existing file. Group
+    permissions are left alone. SQLite gives its side files the same mode.
     """
     with suppress(OSError):  # SQLite reports any problem with the file, and another user may own it
         # O_EXCL never opens an existing file; closing one would release our other connections' locks

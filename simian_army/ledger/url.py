@@ -57,10 +57,10 @@ def parse_url(url: str) -> DatabaseUrl:
     """
     match = _PATTERN.fullmatch(url)
     if match is None:
-        raise LedgerError("ledger is not a database URL: use a URL such as sqlite:///simian.db")
+        raise LedgerError("`ledger` is not a database URL: use a URL such as sqlite:///simian.db")
     backend, driver, user, password, host, port, database, options = (part or "" for part in match.groups())
     if host and url.count("@") > 1:  # messages would show the end of the password as the host
-        raise LedgerError("ledger: an @ in the user or the password must be written as %40, a % as %25")
+        raise LedgerError("ledger: in the user name and password, @ must be written as %40, and % as %25")
     if backend not in _DRIVERS or driver not in {"", _DRIVERS[backend]}:
         name = f"{backend}+{driver}" if driver else backend
         raise LedgerError(f"ledger: {name} is not supported: use sqlite:///FILE or postgresql://USER:PASSWORD@HOST/DB")

@@ -36,7 +36,7 @@ class AgentStatus(Value):
 
     Args:
         lease_left: seconds for which this agent is guaranteed to be the leader; 0 if it is not.
-        heartbeat_age: seconds since the scheduler's last heartbeat; None if it is not running, as on standby.
+        heartbeat_age: seconds since the scheduler's last heartbeat; None if it is not running, as on a standby agent.
         is_halted: whether the fleet is halted.
         next_fires: the time of each monkey's next scheduled run.
         lease_trouble: why the leader is unknown; empty if it is known.

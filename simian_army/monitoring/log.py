@@ -99,7 +99,7 @@ def denials_text(event: AuditEvent) -> str:
 
 
 def _denials_by_guard(data: SummaryData) -> list[str]:
-    """Return one line per guard with the number of selected targets that it denied, and the first denial's reason."""
+    """Return one line per guard, giving the number of selected targets that it denied and its first reason."""
     denials = [(verdict.guard, f"{selected.name}: {verdict.reason}") for selected, verdict in data.denials()]
     first = dict(reversed(denials))
     counts = Counter(guard for guard, _ in denials).most_common()

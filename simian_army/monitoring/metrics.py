@@ -109,7 +109,7 @@ class Metrics:
         }
         self._histograms = {
             "injection": histogram("injection", "Time from recording a planned fault to injecting it", SHORT_STEPS),
-            "hold": histogram("hold", "Time from injecting the fault to starting its revert", LONG_STEPS),
+            "hold": histogram("hold", "Time from injecting a fault to starting its revert", LONG_STEPS),
             "revert": histogram("revert", "Time from starting a revert to verifying it", SHORT_STEPS),
             "recovery": histogram("recovery", "Time from the end of a fault to the group's recovery", LONG_STEPS),
         }
@@ -260,7 +260,7 @@ class _WithoutCreationTimes(Collector):
 
 
 def _count_denials(event: AuditEvent) -> Mapping[str, float]:
-    """Return how many targets each guard denied: candidates of a run (FIRED), or selected targets (DENIED)."""
+    """Return how many of a run's candidates (FIRED event) or selected targets (DENIED event) each guard denied."""
     counts = Count[str]()
     if event.phase is Phase.FIRED:
         for row in RunData.of(event).not_eligible:

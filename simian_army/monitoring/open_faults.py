@@ -50,7 +50,7 @@ class FaultLabels(NamedTuple):
 class OpenFault(Value):
     """One active fault. ``injected`` is None if this process did not see the injection.
 
-    ``affected`` has the target first, then the other workloads that have to recover.
+    ``affected`` lists the target first, then the other workloads that have to recover.
     """
 
     affected: Sequence[FaultLabels]
@@ -69,7 +69,7 @@ class OpenFaultCounts(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def handle(self, event: AuditEvent) -> Mapping[str, float]:
-        """Process one event. Return the duration in seconds of each stage that it ends (injection, hold or revert)."""
+        """Process one event. Return the duration in seconds of each stage it completes (injection, hold or revert)."""
         self._follow_stopped_groups(event)
         if event.dry_run or not event.target:
             return {}
@@ -110,7 +110,7 @@ class OpenFaultCounts(Struct):
             return Counter(fault.affected[0] for fault in self._open.values())
 
     def affected(self) -> set[FaultLabels]:
-        """Return the labels of the workloads that a fault affects now, or did within ``SHOWN_AFTER`` seconds."""
+        """Return the labels of the workloads affected by a fault now or in the last ``SHOWN_AFTER`` seconds."""
         with self._lock:
             self._end(())
             return {labels for fault in self._open.values() for labels in fault.affected} | set(self._affected_until)

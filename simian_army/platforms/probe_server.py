@@ -75,10 +75,10 @@ class ProbeServer(Value):
 
     - ``credentials``: returns the current credentials, which may be rotated at run time.
     - ``ca``: a CA bundle to trust instead of the system's.
-    - ``timeout``, ``limit``: the maximum duration in seconds, and size in bytes, of a whole response.
+    - ``timeout``, ``limit``: the maximum duration (seconds) and size (bytes) of a complete response.
     - ``sign``: signs each request.
     - ``login``: distinguishes different credentials for the same URL.
-    - ``settings``: the configuration keys that errors suggest, for authentication and for the CA bundle.
+    - ``settings``: the configuration keys for authentication and for the CA bundle, which error messages refer to.
 
     Proxy environment variables are ignored. Error messages contain no secrets, and do not name the server.
     """
@@ -97,7 +97,7 @@ class ProbeServer(Value):
 
     @property
     def key(self) -> tuple[str, str]:
-        """The cache key for responses. It includes ``login``, because one URL gives each tenant different results."""
+        """The cache key for responses. It includes ``login``, because results from the same URL differ by tenant."""
         return self.url, self.login
 
     @property

@@ -133,8 +133,8 @@ def _split_at_placeholders(text: str, names: Sequence[str], *, pattern: bool) ->
     parts += [inner[end:], quote]
     literals = [part for part in parts if isinstance(part, str)]
     if pattern and any(re.search(_UNSAFE_PATTERN, re.sub(_SELF_CONTAINED, "x", part)) for part in literals):
-        rule = "a placeholder cannot be repeated, or be combined with flags or complex escapes and character classes"
-        raise ValueError(f"{quoted(text)}: {rule}; use simple classes next to the placeholder, such as [a-z0-9]+")
+        rule = "a placeholder cannot be repeated, or combined with regex flags, complex escapes or complex classes"
+        raise ValueError(f"{quoted(text)}: {rule}; use simple classes such as [a-z0-9]+ next to the placeholder")
     if any(part.endswith("\\") for part in literals):
         raise ValueError(f"{quoted(text)}: a placeholder may not follow a backslash")
     return parts

@@ -1,4 +1,4 @@
-"""Write recovery warnings to the ledger, each only once even if every scan finds the same problem."""
+"""Write recovery warnings to the ledger. Each is written only once, even if every scan finds the same problem."""
 
 from __future__ import annotations
 
@@ -44,8 +44,8 @@ class LedgerWarning(Value):
 class WarningWriter(Struct):
     """Writes each warning once.
 
-    A target is skipped if its latest event is more recent than the duration ``settle``, because the platform may still
-    report stale data for it.
+    A target is skipped until ``settle`` has elapsed since its latest event, because the platform may still report stale
+    data for it.
     """
 
     ledger: Ledger

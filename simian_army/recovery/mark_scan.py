@@ -29,7 +29,7 @@ class ScanStart(Value):
 
     - ``last_seq``: the ledger's last row.
     - ``known``: the faults, by run and target id, that this process is handling or that the ledger shows as active.
-    - ``scopes``: by platform, where to look for marks in addition to the configured scopes.
+    - ``scopes``: the scopes to search for marks in addition to the configured ones, keyed by platform.
     """
 
     last_seq: int
@@ -38,7 +38,10 @@ class ScanStart(Value):
 
 
 class MarkScan(Value):
-    """Finds leftover faults by the marks on their targets. A mark must be signed by this fleet for that target."""
+    """Finds leftover faults by the marks on their targets.
+
+    A mark is valid only if this fleet signed it and the signature names the target that carries it.
+    """
 
     platforms: Mapping[str, Platform]
     orphans: Orphans
@@ -101,7 +104,7 @@ class MarkScan(Value):
         self.orphans.warnings.write(_copied(target, text, origin) if origin else _forged(target, text))
 
     def _original_target(self, target: Target, text: str, marked_targets: Sequence[MarkedTarget]) -> str:
-        """Return the target that this copied mark was signed for; empty if it cannot be determined."""
+        """Return the target named in the signature of this copied mark; empty if it cannot be determined."""
         mark = marks.from_text(text)
         if mark is None:
             return ""
@@ -140,15 +143,15 @@ def scopes_by_platform(pairs: Iterable[tuple[str, str]]) -> dict[str, frozenset[
 def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
     detail = (
         f"{target} has the mark of run {mark.run} ({mark.kind}), which was already reverted. The mark is ignored, "
-        f"because an old copy was restored. Check who restored it and what else was changed, then remove {marks.LABEL} "
-        f"and {marks.ANNOTATION}"
+        "because it came back when an old copy was restored. Check who restored it and what else was changed, then "
+        f"remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("replayed-mark", marks.to_text(mark), detail, target, run)
 
 
 def _copied(target: Target, text: str, origin: str) -> LedgerWarning:
     detail = (
-        f"{target} has a mark that was signed for {origin}, so the mark is ignored. Check who copied it, then "
+        f"{target} has a mark whose signature names {origin}, so the mark is ignored. Check who copied it, then "
         f"remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("copied-mark", text, detail, target)

@@ -34,7 +34,7 @@ MARK, RECORD = "mark", "record"
 class OrphanedFault(Value):
     """A fault that the ledger does not show as active, with the data needed to undo it.
 
-    ``by`` is how the fault was found (through a mark or a watchdog record), and ``why`` is the reason for its revert.
+    ``by`` is how the fault was found (through a mark or a watchdog record), and ``why`` is the reason to revert it.
     """
 
     run: Run

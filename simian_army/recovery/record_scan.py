@@ -18,7 +18,7 @@ from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords
 
 
 class RecordScan(Value):
-    """Finds leftover faults by reading the watchdog's records, of which there is one for each fault to revert."""
+    """Finds leftover faults by reading the watchdog's records. Each fault that must be reverted has one record."""
 
     records: SignedRecords
     orphans: Orphans
@@ -105,6 +105,6 @@ def _why(held: HeldFault, history: FaultHistory) -> str:
 def _forged(record: CheckedRecord) -> LedgerWarning:
     detail = (
         f"the watchdog record {record.name} was not written by this fleet with its current key, so it is ignored. If a "
-        f"fault is missing from `{simian('status')}`, check its target; then delete the record"
+        f"fault is missing from `{simian('status')}`, check that fault's target. Then delete the record"
     )
     return LedgerWarning("forged-record", f"{record.name}\0{record.text}", detail)

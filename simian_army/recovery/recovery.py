@@ -63,7 +63,7 @@ class Recovery(Struct):
     def recover(self, *, scan_marks: bool = True) -> int:
         """Take over every fault that no process is handling, and return how many. Calling it again changes nothing.
 
-        Without ``scan_marks``, faults that can be found only by the mark on their target are skipped.
+        If ``scan_marks`` is false, faults that can be found only by the mark on their target are skipped.
 
         Raises:
             LedgerError: the ledger cannot be read. This process still handles the faults that it has already taken
@@ -84,8 +84,8 @@ class Recovery(Struct):
     def settle(self) -> None:
         """Wait until the ledger records the end of the faults that are about to finish.
 
-        These are the faults that the last scan ended, and those whose workload has recovered. Without this wait, guards
-        would deny a command that injects immediately, because of the previous command's faults.
+        These are the faults that the last scan ended, and those whose workload has recovered. Without this wait, the
+        previous command's faults would cause the guards to deny a command that injects immediately.
         """
         clock = self.context.clock
         ending = self._ending | {held.key for held in self.fault_holder.open() if self._has_recovered(held)}

@@ -1,4 +1,4 @@
-"""Uninstall a fleet from its cluster (`simian leave`): halt, revert, stop, and delete all of its objects."""
+"""Uninstall a fleet (`simian leave`): halt it, revert its faults, stop its Deployments and delete its objects."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ class Uninstaller(Value):
                 self.clock, partial(self._has_no_pods, name), end - self.clock.monotonic(), POLL_INTERVAL
             ):
                 pods = ", ".join(self.objects.pods(self.names.home, name))
-                raise UninstallError(f"{name} was scaled to 0 and still has pods: {pods}; the fleet stays halted")
+                raise UninstallError(f"{name} was scaled to 0 but still has pods: {pods}; the fleet stays halted")
             report(f"{name} has stopped")
 
     def _has_no_pods(self, deployment: str) -> bool:
@@ -113,7 +113,7 @@ class Uninstaller(Value):
         try:
             return [text for find in self.leftover_finders for text in find()]
         except SimianError as error:
-            return [f"the helper objects that faults created cannot be listed: {error}"]
+            return [f"the helper objects created by faults cannot be listed: {error}"]
 
 
 def _reverted(result: RevertedFault) -> str:

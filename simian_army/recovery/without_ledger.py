@@ -88,7 +88,7 @@ class LedgerlessRevert(Value):
         )
 
     def find(self, run: str = "") -> FoundFaults:
-        """Return every fault, or those of one run. If a fault has a record and a mark, the record is used.
+        """Return every fault, or those of one run. If a fault has both a record and a mark, the record is used.
 
         An old mark without a record is only reported in ``doubts``, unless the caller specifies that mark's run.
         """
@@ -115,7 +115,7 @@ class LedgerlessRevert(Value):
     ) -> list[RevertedFault]:
         """Retry each revert until it is verified, for at most ``timeout`` seconds.
 
-        Call ``report`` for each fault that is reverted, and return those that are not.
+        Call ``report`` for each fault that is reverted, and return the faults that could not be reverted.
         """
         end = self.clock.monotonic() + timeout
         remaining = list(found_faults.orphans.values())
@@ -143,7 +143,7 @@ class LedgerlessRevert(Value):
             if held is None:
                 doubts.append(
                     f"the record {record.name} was not written by this fleet with its current key, and may be from "
-                    "an earlier installation. Check what its fault changed, then delete the record from "
+                    "an earlier installation. Check what the recorded fault changed, then delete the record from "
                     f"{self.records.records.place}"
                 )
                 continue

@@ -12,7 +12,7 @@ from simian_army.report.model import Advice, Denied
 
 
 def after_bad_outcome(run: str, group: str) -> Iterator[Advice]:
-    """Yield the next steps after a workload did not recover: inspect it, then record the cause."""
+    """Yield the next steps for a workload that did not recover: inspect it, then record the cause."""
     yield from to_look_at(group)
     yield to_record_cause(run)
 

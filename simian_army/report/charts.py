@@ -105,12 +105,12 @@ def axis_around(faults: Sequence[InjectedFault], moments: Iterable[float]) -> Ax
 
 
 def fault_chart(faults: Sequence[InjectedFault], axis: Axis) -> Element:
-    """Draw a bar for each fault, with the recovery after it in another color."""
+    """Draw a bar for each fault, followed by its recovery period in another color."""
     return drawing("; ".join(map(lasted, faults)), *fault_bars(faults, axis), *pod_lines(faults, axis))
 
 
 def fault_bars(faults: Sequence[InjectedFault], axis: Axis) -> Iterator[Element]:
-    """Yield the SVG bars of each fault in its own row: its duration, its recovery and any unused planned time."""
+    """Yield one row of SVG bars per fault, showing its duration, its recovery and any unused planned time."""
     size = HEIGHT / (len(faults) or 1)
     for number, fault in enumerate(faults):
         injected, ended, recovered = _span(fault, axis.latest)
@@ -218,7 +218,7 @@ def _value(sample: Sample) -> float:
 
 
 def _span(fault: InjectedFault, latest: float = 0.0) -> tuple[float, float, float]:
-    """Return the Unix times at which a fault was injected, at which it ended, and at which its recovery period ended.
+    """Return the Unix times of a fault's injection, its end, and the end of its recovery period.
 
     A fault that is still active is treated as ending at ``latest``.
     """

@@ -53,7 +53,7 @@ def comparison_axis(judgement: Judgement, faults: Sequence[InjectedFault]) -> Ax
 def metric_charts(
     metric: MetricResult, judgement: Judgement, faults: Sequence[InjectedFault], axis: Axis
 ) -> Iterator[Plot]:
-    """Yield a chart of one metric for affected and unaffected pods or instances, then one of any evidence of harm."""
+    """Yield a metric's chart for affected and unaffected pods or instances, then a chart of any evidence of harm."""
     groups = {"affected": _series(metric.affected, judgement), "others": _series(metric.unaffected, judgement)}
     scale = Scale.around([sample.value for series in groups.values() for sample in series])
     svg = drawing(
@@ -77,12 +77,12 @@ def metric_charts(
 
 
 def release_chart(name: str, lines: Lines, labels: Sequence[str]) -> Chart:
-    """Draw one metric over time, with a line each for the new release, the old release and the limit."""
+    """Draw one metric over time, with separate lines for the new release, the old release and the limit."""
     curves = {"limit": lines.limit, "others": lines.old, "affected": lines.new}
     scale = _close_scale(value for series in curves.values() for value in series)
     axis = Axis(-0.5, len(lines.new) - 0.5, 0.0)
     shapes = (curve(line, _numbered(series), scale, axis) for line, series in curves.items() if series)
-    svg = drawing(f"{name} over time, for the new and the old release", *shapes)
+    svg = drawing(f"{name} over time, for the new and old releases", *shapes)
     return Chart(svg, value_text(scale.highest), value_text(scale.lowest), labels)
 
 

@@ -40,7 +40,7 @@ DATES = (datetime(1980, 1, 1, tzinfo=UTC).timestamp(), datetime(9000, 1, 1, tzin
 class Summed(Value, omit_defaults=True):
     """A metric's cumulative change (see ``Loss``).
 
-    ``since`` is the release from which the change is counted, or empty if that is the baseline.
+    ``since`` is the release from which the change is counted, or empty if it is counted from the baseline.
     """
 
     status: MetricStatus
@@ -53,7 +53,7 @@ class Summed(Value, omit_defaults=True):
 class PageMetric(Value, omit_defaults=True):
     """A metric's result (see ``MetricResult``) with each release's median.
 
-    Only charted metrics have ``lines``. ``reason`` is empty unless the metric is charted or has no ``difference``.
+    Only charted metrics have ``lines``. ``reason`` is set only if the metric is charted or has no ``difference``.
     """
 
     name: str

@@ -18,14 +18,14 @@ SHORTEST_PAUSE = 1.0
 
 
 class DrawnStep(Value):
-    """A game day step to draw. ``next`` is the start of the following step if there was a pause before it."""
+    """A game day step to draw. If a pause followed this step, ``next`` is the time at which the next step started."""
 
     run: Section
     next: datetime | None = None
 
 
 def steps_of(report: Report) -> list[DrawnStep]:
-    """Return a game day's steps in order, excluding the section with the all-day measurements."""
+    """Return a game day's steps in order, excluding the section that covers the whole game day."""
     steps = [run for run in report.runs if not run.is_whole_day]
     return [*(DrawnStep(step, _pause_end(step, after)) for step, after in pairwise(steps)), *map(DrawnStep, steps[-1:])]
 

@@ -23,7 +23,7 @@ NOT_STARTED = "Not started, because the game day ended first."
 
 EXPECTED = {
     INJECTED: "the target recovers",
-    REFUSED: "guards deny it",
+    REFUSED: "guards deny the fault",
     ANY: "the target recovers, or guards deny the fault",
 }
 
@@ -137,7 +137,7 @@ def _set_aside(found: Section) -> Section:
 
 
 def _as_wanted(found: Section, result: Result) -> Section:
-    """Adjust the report section of a step that was meant to inject no fault and did not inject one.
+    """Adjust the report section of a step that, as expected, injected no fault.
 
     The section's advice is dropped, and denials by guards are shown as passed checks.
     """

@@ -1,4 +1,4 @@
-"""Write a report as JUnit XML, which CI systems read: a suite for each run, and a test case for each check."""
+"""Write a report as JUnit XML for CI systems, with a suite for each run and a test case for each check."""
 
 from __future__ import annotations
 

@@ -234,7 +234,7 @@ def _problems(workload: Workload) -> Iterator[str]:
 
 
 def chart(measured: Sequence[Measurement]) -> str:
-    """Draw samples as a sparkline, with those during the fault in parentheses. ``x`` is a failed or missing sample."""
+    """Draw samples as a sparkline. Parentheses enclose the fault period, and ``x`` is a failed or missing sample."""
     numbers = [sample.value for item in measured for sample in item.samples if sample.value is not None]
     highest = max([*numbers, *(item.high for item in measured if item.high is not None)], default=0.0)
     before, during, after = (

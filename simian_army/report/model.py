@@ -96,7 +96,8 @@ class InjectedFault(Value):
 
     - ``effect``: the effect observed on the target. ``end``: the phase that ended the fault; empty while it is active.
     - ``proof``: the target's verified state after the fault ended.
-    - ``stopped_early``: why it was reverted before its deadline, if it was. ``judged``: when its result was known.
+    - ``stopped_early``: why the fault was reverted before its deadline, if it was.
+    - ``judged``: when the fault's result became known.
     - ``planned_end``: its deadline; None for a one-time fault such as an eviction.
     - ``recovery_seconds``: None if the group did not recover, or if that is unknown.
     - ``seconds``: how long it lasted until its revert began.
@@ -186,11 +187,11 @@ class Cause(Value):
 class Section(Value):
     """One part of a report: a run, a game day step, or the steady state of the whole day.
 
-    ``planned`` describes the plan, and ``summary`` the result. ``tested`` are the workloads as they were at the time,
-    and ``location`` is where they ran. ``ended`` is None while a fault is active or awaits approval. ``judgement``
-    compares affected with unaffected pods or instances, if a judge ran. ``rollout`` is the workload whose
-    steady state was monitored after a rollout, without a fault. ``verdict`` is the result in the format of the
-    ``--json`` output.
+    ``planned`` describes the plan, and ``summary`` the result. ``tested`` lists the workloads as they were during the
+    run, and ``location`` is their cluster, account or server. ``ended`` is None while a fault is active or awaits
+    approval. If a judge ran, ``judgement`` compares affected with unaffected pods or instances. ``rollout`` is the
+    workload whose steady state was monitored after a rollout, without a fault. ``verdict`` is the result in the format
+    of the ``--json`` output.
     """
 
     name: str
@@ -287,9 +288,9 @@ class Problem(Value):
 
 
 class Workload(Value):
-    """The tests of one workload during a period. ``faults`` lists the fault kinds; the numbers count outcomes.
+    """The tests of one workload during a period. ``faults`` lists the fault kinds; the numeric fields count outcomes.
 
-    ``tested`` has the workload's revision and images in the last test.
+    ``tested`` holds the revision and images that the workload had in its last test.
     """
 
     name: str
@@ -327,7 +328,7 @@ class Recurrence(Value):
 class PeriodReport(Value):
     """The workloads tested since a point in time, recurring problems, and all open remedies.
 
-    ``coverage`` is as of the end of the period, and None if the workloads could not be listed.
+    ``coverage`` is the test coverage at the end of the period, or None if the workloads could not be listed.
     """
 
     title: str

@@ -85,7 +85,8 @@ class WorkloadTests(Struct):
 def read_period(ledger: SqlLedger, since: datetime, until: datetime, fleet: str, cluster: str = "") -> PeriodReport:
     """Build the report of all faults since ``since``, excluding dry runs, and verify the ledger rows of that period.
 
-    Workloads outside ``cluster`` (a uid; by default the latest fault's) are listed separately, with their cluster.
+    ``cluster`` is a cluster uid, and defaults to the cluster of the latest fault. Workloads in other clusters are
+    listed separately, with their cluster.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -212,7 +213,7 @@ def _always_denied(ledger: SqlLedger, since: datetime, tested: Container[str]) -
 
 
 def _unreadable(ledger: SqlLedger, since: datetime) -> str:
-    """Return a sentence that names the namespaces, regions or servers that runs could not read; empty if none."""
+    """Return a sentence that names any namespaces, regions or servers that were unreadable during a run."""
     fired = ledger.read({"phase": Phase.FIRED}, since=since, newest_first=True)
     gaps = dict.fromkeys(gap for event in fired if not event.dry_run for gap in read_record([event]).gaps)
     return f" {sentence('some runs could not read ' + join_first(list(gaps), NAMED, '; '))}" if gaps else ""
@@ -243,7 +244,7 @@ def _advice(workloads: Sequence[Workload], open_remedies: Sequence[Cause]) -> It
 def _evidence(ledger: SqlLedger, since: datetime) -> LedgerRows:
     """Verify the ledger rows since ``since``, and return their range.
 
-    Older rows are skipped, because they are outside the report and take a minute per million to verify.
+    Older rows are skipped, because they are outside the report and verification takes a minute per million rows.
     """
     first, last_seq = ledger.first_seq(since), ledger.last_seq()
     last = next(iter(ledger.query(after=last_seq - 1)), None)

@@ -27,7 +27,7 @@ CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]
 
 
 def done_event(event_factory: EventFactory, run: Run, cause: Cause, reason: str) -> AuditEvent:
-    """Return the event that marks a remedy as done. Its key ensures that the ledger stores only one per remedy."""
+    """Return the event that marks a remedy as done. Its key prevents duplicates in the ledger."""
     why = f" ({reason})" if reason else ""
     detail = f"remedy {cause.number} marked as done by {event_factory.actor}{why}: {cause.remedy}"
     about = FindingData(rule=DONE, severity="info", cause=cause.number, detail=detail)
@@ -71,7 +71,7 @@ def read_causes(ledger: SqlLedger) -> CausesByRun:
 
 
 def same_causes(causes: CausesByRun, since: datetime) -> Iterator[Recurrence]:
-    """Yield each cause that was recorded for several runs, most recently at or after ``since``."""
+    """Yield each cause that was recorded for several runs, if it was last recorded at or after ``since``."""
     by_text = defaultdict[str, dict[str, list[Cause]]](dict)
     for cause in sorted((cause for found in causes.values() for cause in found), key=lambda cause: cause.at):
         by_text[_comparable(cause.why)].setdefault(cause.run, []).append(cause)
@@ -84,9 +84,9 @@ def same_causes(causes: CausesByRun, since: datetime) -> Iterator[Recurrence]:
 def same_failures(
     ledger: SqlLedger, causes: CausesByRun, since: datetime, until: datetime, cluster: str = ""
 ) -> Iterator[Recurrence]:
-    """Yield each workload that failed again, at or after ``since``, after an earlier failure had been analysed.
+    """Yield each workload that failed again after an earlier failure had been analysed.
 
-    Both failures must involve the same fault kind.
+    The new failure must be at or after ``since``, and both failures must involve the same fault kind.
 
     Raises:
         LedgerError: the ledger cannot be read.

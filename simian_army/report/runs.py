@@ -86,8 +86,8 @@ def read_section(
 ) -> Section:
     """Build the report section for one run from its events.
 
-    For a game day step, ``measured`` has the game day's steady-state events during the run, and ``result`` is the
-    step's result.
+    For a game day step, ``measured`` holds the steady-state events that the game day recorded during the run, and
+    ``result`` is the step's result.
     """
     record, entry = read_record(events, all_injected=True), events[0].entry
     result = result or run_result(record)
@@ -226,7 +226,7 @@ def _is_open(record: RunRecord) -> bool:
 
 
 def _tested(record: RunRecord, events: Iterable[AuditEvent]) -> Iterator[Subject]:
-    """Yield the workloads that got a fault, would have got one in a dry run, or were monitored after a rollout."""
+    """Yield the workloads that received a fault (or would have, in a dry run), or were monitored after a rollout."""
     injected = {fault.target for fault in record.injected}
     for event in events:
         is_tested = event.phase is Phase.INTENDED and event.target in injected
@@ -305,7 +305,7 @@ def _not_injected(record: RunRecord) -> Iterator[tuple[str, str]]:
 
 
 def _by_stage(probe: MeasuredProbe, faults: Sequence[InjectedFault]) -> Iterator[Measurement]:
-    """Yield a probe's measurements, moving samples outside the period of the faults to ``before`` or ``after``."""
+    """Yield a probe's measurements, moving samples taken outside the fault period to ``before`` or ``after``."""
     start = min((fault.injected.timestamp() for fault in faults), default=0.0)
     end = max((fault.ended.timestamp() if fault.ended else inf for fault in faults), default=inf)
     for item in probe.measured:

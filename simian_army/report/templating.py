@@ -1,4 +1,4 @@
-"""Render the templates in ``templates/``, and templates of other packages that extend them. All values are escaped."""
+"""Render the templates in ``templates/``, and other packages' templates that extend them. All values are escaped."""
 
 from __future__ import annotations
 

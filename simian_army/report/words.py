@@ -57,7 +57,7 @@ ENDS = {
 
 
 def status_word(status: Status, verdict: Json) -> str:
-    """Return the word for the result of a report or one of its sections."""
+    """Return the word that labels the result of a report or one of its sections."""
     return "Stopped" if was_stopped(verdict) else STATUS_WORDS[status]
 
 
@@ -93,7 +93,7 @@ def subject_row(tested: Subject) -> tuple[str, str, str]:
 
 
 def time_line(run: Section) -> list[tuple[datetime, str]]:
-    """Return the time and description of each event of a run's faults, in chronological order."""
+    """Return the time and description of each fault event in a run, in chronological order."""
     return sorted(moment for fault in run.faults for moment in _moments(fault))
 
 
@@ -139,7 +139,7 @@ def result_parts(probe: MeasuredProbe) -> tuple[str, str]:
 
 
 def is_still_broken(probe: MeasuredProbe) -> bool:
-    """Return True if a probe was still failing when measurement ended, unless its failures are tolerated."""
+    """Return True if a probe was still failing when measurement ended and its failures are not tolerated."""
     return probe.result == "broken" and not probe.is_tolerated and not samples_of(probe)[-1].fine
 
 

@@ -196,7 +196,7 @@ def _cell_of_test(past: PastTest, workload: Target, now: datetime) -> Cell:
 
 
 def _latest_conclusive(results: Sequence[PastResult]) -> PastResult | None:
-    """Return the latest result that passed or failed. If its run has both (on different pods), return the failure."""
+    """Return the latest result that passed or failed. If one run has both (on different pods), return the failure."""
     conclusive = [result for result in results if result.word in TESTED]
     same_run = [result for result in conclusive if result.run == conclusive[-1].run]
     return min(same_run, key=lambda result: result.word != "failed", default=None)

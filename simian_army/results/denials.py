@@ -1,4 +1,4 @@
-"""Explain why a run injected nothing or fewer faults than it selected, and summarise a read-only monkey's findings."""
+"""Explain why a run injected no fault or skipped some targets, and summarise a read-only monkey's findings."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def nothing_selected_text(run: RunRecord) -> str:
 
 
 def _without_fault(run: RunRecord) -> Mapping[str, str]:
-    """Return why each target has not received a fault, including those that await approval."""
+    """Return why each target has not received a fault, including targets whose fault awaits approval."""
     waiting = {name: f"waiting for approval: {command}" for name, command in run.pending.values()}
     return {**denials(run), **waiting}
 
@@ -123,7 +123,7 @@ def _denied_at_last(run: RunRecord) -> Iterator[tuple[str, str]]:
 
 
 def not_eligible(run: RunRecord) -> Sequence[IneligibleRow]:
-    """Return how many targets were not eligible, for each reason."""
+    """Return the number of ineligible targets for each reason."""
     return run.summary.not_eligible or run.fired.not_eligible
 
 

@@ -34,7 +34,7 @@ def outcome_word(judged: AuditEvent) -> Word:
 
 
 def fault_result(fault: FaultRecord) -> Result:
-    """Return a fault's result: failed if the fault did harm, inconclusive if in doubt, and otherwise passed."""
+    """Return a fault's result: failed if it did harm, inconclusive if the evidence is unclear, otherwise passed."""
     later = _later(fault)
     if fault.kind == TEST_POD and not (fault.stuck or fault.ending.is_forced):
         return _tests_result(fault)
@@ -51,7 +51,7 @@ def _tests_result(fault: FaultRecord) -> Result:
         return found
     if fault.end is None:
         return result("inconclusive", "the tests have not finished", "unknown")
-    why = "resilience.timeout has passed" if fault.why.code is Code.TIME_OVER else fault.why
+    why = "resilience.timeout expired" if fault.why.code is Code.TIME_OVER else fault.why
     return result("inconclusive", f"the tests were stopped before they finished: {why}", "cut short")
 
 

@@ -111,7 +111,7 @@ def _halts(run: RunRecord) -> list[Reason]:
 
 
 def ended_step_result(state: str, reason: str, run: RunRecord) -> Result:
-    """Return a step's stored result, plus later developments such as a late recovery."""
+    """Return a step's stored result, plus anything that happened afterwards, such as a late recovery."""
     found = run_result(run)
     if not state:  # the step has not ended
         return found
@@ -121,7 +121,7 @@ def ended_step_result(state: str, reason: str, run: RunRecord) -> Result:
 
 
 def stored_result(state: str, reason: str, *, dry_run: bool = False) -> Result:
-    """Return the stored result of a finished step or day."""
+    """Return the stored result of a finished step or game day."""
     found = result(WORDS.get(state, "failed"), reason, state)
     if state == STOPPED:
         return replace(found, exit_code=INTERRUPTED)

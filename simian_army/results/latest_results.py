@@ -1,4 +1,4 @@
-"""Read from the ledger the latest results of each workload, and the latest reasons why guards denied it a fault."""
+"""Read each workload's latest results from the ledger, and the latest reasons why guards denied faults on it."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SEARCHED_DENIALS = 500
 
 
 class PastResult(Value):
-    """The result of one test or fault on a workload. ``subject`` has the revision and images tested, if known."""
+    """The result of one test or fault on a workload. ``subject`` holds the tested revision and images, if known."""
 
     word: Word
     run: str
@@ -77,7 +77,7 @@ def read_denials(
 ) -> Mapping[tuple[str, str], Denial]:
     """Return the latest denial by workload and monkey.
 
-    If several guards denied a fault, a guard that is not listed in ``temporary`` takes precedence.
+    If several guards denied a fault, those not listed in ``temporary`` take precedence.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -44,11 +44,11 @@ class Answer(Value):
     """A probe's current result: one sample, plus the fields common to all of its samples (see ``Measurement``).
 
     - ``detail``: a description of the result.
-    - ``grace``: the probe may fail during a fault, but must pass within this many seconds after it. With None, the
-      probe must always pass.
+    - ``grace``: the probe may fail during a fault, but must pass within this many seconds after the fault ends. If
+      None, the probe must always pass.
     - ``delay``: the maximum age of the probe's values, in seconds.
-    - ``requests``: the requests that the sample summarises. ``age``: the seconds since the request that determined the
-      result was sent.
+    - ``requests``: the requests that the sample summarises.
+    - ``age``: how many seconds ago the request that determined the result was sent.
     """
 
     probe: str
@@ -72,10 +72,10 @@ Measure: TypeAlias = Callable[[Sequence[Target]], Sequence[Answer]]
 class Measurement(Value):
     """A probe's samples in one stage of a run. A long stage has several measurements, in order.
 
-    - ``probe``: the probe's display name: ``http https://shop.example/health``.
-    - ``limit``: the expected value in words: ``at most 500 ms``. ``low``, ``high``: the numeric bounds, if any.
+    - ``probe``: the probe's display name, such as ``http https://shop.example/health``.
+    - ``limit``: the expected value in words, such as ``at most 500 ms``. ``low``, ``high``: the numeric bounds, if any.
     - ``unit``: the unit of the values, such as ``ms``; empty if they have none.
-    - ``tolerated``: failures are recorded, but neither end the fault nor affect the result.
+    - ``tolerated``: if true, failures are recorded, but neither end the fault nor affect the result.
     - ``detail``: the description of the last failed sample, or else the last missing one; empty if there was neither.
     - ``requests``: the requests behind the samples, second by second. A sample's value is their median response time.
     """

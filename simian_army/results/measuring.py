@@ -52,8 +52,8 @@ BASELINE_HINT = "run Simian Army inside the cluster, and check network policies,
 class ProbeRecord(Struct):
     """The results of one probe.
 
-    ``broken`` describes the first failure that counts against the steady state, and ``unknown`` the first missing
-    result that does.
+    ``broken`` describes the first failure, and ``unknown`` the first missing result. Both consider only results that
+    count against the steady state.
 
     ``unsaved`` has the samples that are not in the ledger yet, with the description of the last failed result, or else
     the last missing one. ``unsaved_requests`` are the requests behind them. ``bad_in_a_row`` counts the failures since
@@ -72,7 +72,7 @@ class ProbeRecord(Struct):
     def add(self, stage: Stage, answer: Answer, *, excused: bool) -> None:
         """Record a probe result.
 
-        If it is ``excused``, the probe is in its grace period and a failure counts as a pass.
+        If ``excused`` is true, the probe is in its grace period and a failure counts as a pass.
         """
         self.latest = answer
         self.stages.add(stage)
@@ -117,8 +117,11 @@ class SteadyStateRecord(Struct):
 
     ``measure`` runs the probes, ``about`` is added to each event's data, and ``comparison`` is the judge's comparison.
     ``streams`` send the HTTP probes' requests from the baseline onwards. No baseline is measured when the immune system
-    monitors a rollout. ``causes`` has, for each stream to a workload's own Service, the ids of the targets whose faults
-    affect it. If that stream breaks the steady state, only those faults are reverted and marked as failed.
+    monitors a rollout.
+
+    ``causes`` maps each stream to the ids of the targets whose faults affect it, and covers only streams that go to a
+    workload's own Service. If such a stream breaks the steady state, only those faults are reverted and marked as
+    failed.
     """
 
     run: Run
@@ -144,7 +147,7 @@ class SteadyStateRecord(Struct):
             if answer and answer.sample.fine:
                 self._add("before", answer)
             elif answer:  # the request load itself would break the steady state, even without a fault
-                stream.slowed = f"the rate was lowered, because the baseline failed: {answer.detail}"
+                stream.slowed = f"the request rate was lowered, because the baseline failed: {answer.detail}"
         if any(stream.slowed for stream in streams):
             clock.wait(threading.Event(), EVERY)  # let the server work off its backlog
         return NO_REASON
@@ -172,14 +175,14 @@ class SteadyStateRecord(Struct):
         return gaps
 
     def drop_traffic(self, target: Target) -> None:
-        """Stop sending requests to the Services that only this target's fault would affect, as it was not injected."""
+        """Stop sending requests to Services that only this target's fault would have affected, had it been injected."""
         for name, causes in list(self.causes.items()):
             self.causes[name] = causes - {target.id}
             if causes == {target.id}:
                 self.streams.pop(name).close()
 
     def broken_traffic(self) -> dict[str, Reason]:
-        """Return the reason to end each fault whose Service is failing requests, keyed by target id."""
+        """Return the reason to end each fault whose Service has failing requests, keyed by target id."""
         broken = {name: record.broken for name, record in self._probes().items() if record.broken}
         return {id_: broken_steady_state(why) for name, why in broken.items() for id_ in self.causes.get(name, ())}
 
@@ -225,7 +228,7 @@ class SteadyStateRecord(Struct):
         self.probes.setdefault(answer.probe, ProbeRecord(answer)).add(stage, answer, excused=excused)
 
     def is_settled(self, passed: float) -> bool:
-        """Return True if measuring can stop, ``passed`` seconds after the last fault."""
+        """Return True if measuring can stop. ``passed`` is the number of seconds since the last fault ended."""
         probes = self._probes().values()
         delay = max((record.latest.delay for record in probes), default=0.0)
         streams = list(self.streams.values())
@@ -283,7 +286,7 @@ class SteadyStateRecord(Struct):
             reasons += [unfinished] if unfinished and result == "inconclusive" else []
             if reasons:
                 return Conclusion(result, "; ".join(reasons), tuple(found.values()), judgement)
-        tolerated = "all required checks passed" if deciding else "failures of every probe are tolerated"
+        tolerated = "all required checks passed" if deciding else "all probes are configured to tolerate failures"
         is_good = deciding and all(probe.result == "held" for probe in found.values())
         reason = "all checks passed" if is_good else tolerated
         if any(stream.totals().failed for stream in self.streams.values()) and is_good:

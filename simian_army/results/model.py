@@ -49,7 +49,7 @@ class Result(Value):
 
     @property
     def label(self) -> str:
-        """The word to display. A stopped game day is inconclusive in JSON, and ``stopped`` on screen."""
+        """The word to display. A stopped game day is shown as ``stopped``, although it is inconclusive in JSON."""
         return "stopped" if self.exit_code == INTERRUPTED else self.word
 
     def as_json(self) -> dict[str, Any]:
@@ -75,7 +75,7 @@ def worst(results: Iterable[Result]) -> Result | None:
 
 
 def with_left(found: Result, count: int) -> Result:
-    """Turn a command's result into a failure if it exits while ``count`` of its faults are still not reverted."""
+    """Turn a command's result into a failure if the command leaves faults unreverted. ``count`` is their number."""
     if not count or found.word == "failed":
         return found
     left = f"{count} fault{'s have' if count > 1 else ' has'} not been reverted yet."

@@ -88,11 +88,11 @@ class Readiness(Value):
 def check_ready(  # noqa: PLR0913 - the options are keyword-only
     ledger: SqlLedger, records: Records, name: str, now: datetime, *, allow_new: bool = False, cluster: str = ""
 ) -> Readiness:
-    """Return whether a workload, or a whole namespace, may be released. Never writes and never raises.
+    """Return whether a workload, or a whole namespace, may be released. This is read-only and never raises.
 
     If the name matches several workloads, all of them are checked. A name that does not appear in the ledger may be
-    misspelled, so it is reported as ready only with ``allow_new``. If ``cluster`` (a uid) is given, faults in other
-    clusters do not count.
+    misspelled, so it is reported as ready only if ``allow_new`` is true. If ``cluster`` (a uid) is given, faults in
+    other clusters do not count.
     """
     name = one_line(name, LONGEST_NAME)
     try:
@@ -102,7 +102,7 @@ def check_ready(  # noqa: PLR0913 - the options are keyword-only
 
 
 def unknown(name: str, why: str) -> Readiness:
-    """Return the ``unknown`` decision, used when the ledger or the watchdog's records cannot settle the question."""
+    """Return the ``unknown`` decision, used when the ledger or the watchdog's records give no clear answer."""
     return Readiness(name, "unknown", sentence(f"cannot determine whether {name} is ready: {why}"))
 
 
@@ -111,8 +111,9 @@ def unresolved_failures(
 ) -> list[ReleaseWait]:
     """Return the unresolved failures of these tests: those not analysed yet, and those whose fault is stuck.
 
-    Each test is a ``(monkey, target name)`` pair. If it names a target, any monkey's failure on that target counts.
-    Otherwise any failure of the monkey counts. Failures outside ``cluster`` (a uid, if one is configured) do not count.
+    Each test is a ``(monkey, target name)`` pair. If the pair names a target, a failure on that target counts in a
+    run of any monkey. Otherwise, any failure in the monkey's runs counts. Failures outside ``cluster`` (a uid, if one
+    is configured) do not count.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -153,7 +154,7 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is ready: it has no active fault and no failed run that is waiting for analysis."
         return Readiness(name, "ready", reason, checked=checked, known=True)
     meant = _miswritten(name, (group for wait in all_waits for group in wait.groups))
-    why = f"the ledger records no opt-in and no recent fault for this name{_hint(name, opted_in)}"
+    why = f"the ledger has no record of an opt-in or a recent fault for this name{_hint(name, opted_in)}"
     if allow_new and not meant:
         reason = f"{name} counts as ready only because of --allow-new (over HTTP: ?allow_new=true): {why}"
         return Readiness(name, "ready", reason, checked=checked, known=False)

@@ -1,4 +1,4 @@
-"""Reconstruct from a run's events what happened to the run and to each of its faults."""
+"""Reconstruct the history of a run and each of its faults from the run's events."""
 
 from __future__ import annotations
 
@@ -58,9 +58,9 @@ class FaultRecord(Struct):
     """One fault of a run, with the events that determine its result.
 
     - ``group``: its target's workload, if any. ``effect``: the latest observation of its effect.
-    - ``end``: the event that ended it. ``stuck``: the first event that reports that it could not be reverted.
+    - ``end``: the event that ended it. ``stuck``: the first event that reports it as stuck.
     - ``judged``: the first outcome. ``harm``: a failed outcome that was recorded after a better one.
-    - ``later``: the event that ended it, if that came after the outcome was known.
+    - ``later``: the event that ended the fault, if the fault ended after its outcome was known.
     - ``recovery_limit``: how long its groups may take to recover.
     - ``report``, ``activity``: for resilience tests, the results so far and what is happening now.
     """
@@ -108,7 +108,7 @@ class FaultRecord(Struct):
 
     @property
     def end_phase(self) -> str:
-        """The phase that ended the fault, or else ``stuck`` if it was reported as stuck; otherwise empty."""
+        """The phase of the event that ended the fault. Without such an event, ``stuck`` for a stuck fault, or empty."""
         last = self.end or self.stuck
         return str(last.phase) if last else ""
 
@@ -155,7 +155,7 @@ class FaultRecord(Struct):
 
     @property
     def recovery_seconds(self) -> float | None:
-        """The seconds that the target's group took to recover; None if it did not recover or the time is unknown."""
+        """The recovery time of the target's group, in seconds; None if it did not recover or the time is unknown."""
         return self.judgement.recovered
 
     @property
@@ -167,7 +167,8 @@ class FaultRecord(Struct):
 class RunRecord(Struct):
     """The state of one run, built from its events.
 
-    - ``began``: its start time. ``all_injected``: it will inject no more faults. ``error``: why it could not run.
+    - ``began``: its start time. ``all_injected``: true if it will inject no more faults. ``error``: why it could not
+      run.
     - ``would_be_injected``: the names of the targets that would get a fault if this were not a dry run.
     - ``pending``: the name and approval command of each target whose fault awaits approval, by id.
     - ``fired``: the data of its first event. ``summary``: the data of its last event, including the denials.
@@ -175,8 +176,8 @@ class RunRecord(Struct):
       guards' verdicts on those faults.
     - ``measured``: its steady-state measurements, in the form that ``measurements_in`` reads.
     - ``unmeasured``: why the clients of some workloads were not measured, although ``traffic`` is on.
-    - ``is_part``: the run is part of a game day, and its requests are counted in the game day's steady state.
-    - ``reports``: the monkey is read-only. ``findings``: the findings of the monkey or of the immune system.
+    - ``is_part``: true if the run is part of a game day, and its requests are counted in the game day's steady state.
+    - ``reports``: true if the monkey is read-only. ``findings``: the findings of the monkey or of the immune system.
     """
 
     run: str = ""
@@ -228,7 +229,7 @@ class RunRecord(Struct):
 
     @property
     def rollout(self) -> AuditEvent | None:
-        """The event that identifies the rollout, if this run monitored the steady state after one."""
+        """The event that identifies the rollout, if this run monitored the steady state after a rollout."""
         return next((event for event in self.findings if FindingData.of(event).rule == ROLLOUT), None)
 
     @property
@@ -237,7 +238,7 @@ class RunRecord(Struct):
         if self.conclusions:
             return min(reversed(self.conclusions), key=lambda conclusion: WORST.index(conclusion.result))
         if self.measured and self.injected:
-            return Conclusion("inconclusive", "the steady state was not measured to the end")
+            return Conclusion("inconclusive", "the steady-state measurement was not completed")
         return None
 
     @property
@@ -307,7 +308,7 @@ def detail_of(event: AuditEvent | None) -> str:
 
 
 def _fault(intent: AuditEvent) -> FaultRecord:
-    """Return the fault of an INTENDED event, even if the row is malformed."""
+    """Build a fault's record from its INTENDED event, even if the ledger row is malformed."""
     data, deadline, hold = IntentData.of(intent), intent.at, 0.0
     with suppress(KeyError, TypeError, ValueError):
         intact = IntentData.from_json(intent.data, strict=True)
@@ -348,7 +349,7 @@ def held_text(fault: FaultRecord) -> str:
 
 
 def reverted_by(person: str, reason: str) -> str:
-    """Return the end reason for a fault that a person reverts."""
+    """Return the end reason for a fault that a user reverted manually."""
     return f"reverted by {person}: {reason}" if reason.strip() else f"reverted by {person}"
 
 
@@ -368,7 +369,7 @@ def is_early(why: Reason, seconds_left: float) -> bool:
 
 
 def doubt(why: Reason, seconds_left: float) -> Reason:
-    """Return why a fault cannot count as passed even though its workloads recovered, or an empty reason."""
+    """Return why a fault cannot count as passed even though its workloads recovered; empty if it can."""
     if why.code in (*HARM, Code.NOT_AS_PLANNED, Code.BY_WATCHDOG):
         return why
     return Reason(Code.ENDED_EARLY, f"the fault ended early: {why}") if is_early(why, seconds_left) else NO_REASON

@@ -39,7 +39,7 @@ class Response(Value):
 
 
 class RequestSource(Value):
-    """Where a probe sends its requests.
+    """The destination and settings of one probe's requests.
 
     - ``template``: the fields that all results of the probe share.
     - ``send`` sends one request, and returns within ``timeout`` seconds.
@@ -98,7 +98,7 @@ class RequestStream(Struct):
 
     @property
     def is_busy(self) -> bool:
-        """True if the stream is sending at the high rate, or has responses that no sample includes yet."""
+        """True if the stream is sending at the high rate, or has responses that are not yet part of a sample."""
         return self._is_sending or bool(self._unread)
 
     def measure_baseline(self, seconds: float) -> Answer | None:
@@ -188,7 +188,7 @@ class RequestStream(Struct):
         except Exception as error:  # noqa: BLE001 - a failure on our side makes the result unknown
             request.response = Response(None, f"{self.source.template.probe}: {type(error).__name__}: {error}")
         if request.response.is_throttled:
-            self.slowed = self.slowed or f"the rate was lowered after a {TOO_MANY_REQUESTS} response"
+            self.slowed = self.slowed or f"the request rate was lowered after a {TOO_MANY_REQUESTS} response"
         request.done.set()
 
     def _take(self, *, wait: bool) -> list[_Request]:

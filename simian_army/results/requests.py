@@ -34,7 +34,7 @@ class RequestTotals(Value):
 
     - ``group``: the workload whose Service received the requests; empty for a configured URL.
     - ``first_failure``, ``last_failure``: when the first and last failed requests were sent, as Unix times.
-    - ``slowed``: why the probe fell back to the low rate, if it did.
+    - ``slowed``: why the probe fell back to the low request rate; empty if it did not.
     """
 
     probe: str
@@ -50,12 +50,12 @@ class RequestTotals(Value):
     slowed: str = ""
 
     def __str__(self) -> str:
-        """Return the failures, and the response times compared with the baseline."""
+        """Describe the failed requests, and how the response times compare with the baseline."""
         return "; ".join(filter(None, (failures_text([self]), self.times_text)))
 
     @property
     def times_text(self) -> str:
-        """The response times compared with the baseline, and why the rate was lowered if it was."""
+        """A comparison of the response times with the baseline, plus the reason for any drop in the request rate."""
         times, baseline = self.times, self.baseline
         text = f"p50 {times.p50:g} ms, p99 {times.p99:g} ms" if times else ""
         if times and baseline:

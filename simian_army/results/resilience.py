@@ -40,7 +40,7 @@ def patch_command(patch: VerifiedPatch) -> str:
 
 
 class PastTest(Value):
-    """A test from the ledger, with its run and the revision that it tested."""
+    """A past resilience test from the ledger, with its run and the workload revision that it tested."""
 
     test: ResilienceTest
     run: str
@@ -58,7 +58,7 @@ class OpenWeakness(Value):
 class WorkloadTests(Struct):
     """The test results of one workload.
 
-    - ``latest``: by title, the latest test that passed or failed, or the latest attempt if none did.
+    - ``latest``: for each test title, the latest test that passed or failed, or else the latest attempt.
     - ``weaknesses``: the weaknesses, including exempt ones, keyed by test title and weakness id.
     - ``last_run``, ``last_revision``: when it was last tested and at which revision, whatever the result.
     """
@@ -86,7 +86,7 @@ class WorkloadTests(Struct):
 
 
 def read_tests(ledger: Ledger, cluster: str = "", since: datetime | None = None) -> Mapping[str, WorkloadTests]:
-    """Return the test history of each workload, by group. With a ``cluster`` uid, other clusters are ignored.
+    """Return the test history of each workload, by group. If ``cluster`` (a uid) is set, ignore other clusters.
 
     Raises:
         LedgerError: the ledger cannot be read.

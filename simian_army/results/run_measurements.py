@@ -1,7 +1,8 @@
 """Measure the steady state of each run before, during and after its faults, and act on the results.
 
-A failed or missing probe result during a fault reverts the run's faults immediately. The faults' outcomes (JUDGED) wait
-for the conclusion, because a broken steady state is a failure even if the groups recovered.
+If a probe fails or returns no result during a fault, the run's faults are reverted immediately. Their outcomes (JUDGED
+events) are not written until the steady-state conclusion is known, because a broken steady state is a failure even if
+the groups recovered.
 """
 
 from __future__ import annotations
@@ -48,10 +49,11 @@ UNCOMPARED = Reason(
 class MeasuredRun(Struct):
     """A run whose steady state is being measured. Times are monotonic seconds.
 
-    - ``targets``: its faults' targets, by id. ``outcomes``: the JUDGED events that wait for the conclusion.
+    - ``targets``: its faults' targets, by id. ``outcomes``: the JUDGED events that are delayed until the conclusion.
     - ``ended``: when the run's last fault ended; None while a fault is active.
-    - ``struck``: when the last one-time fault happened; None if any fault has a duration, so that ``ended`` is used.
-    - ``taken_over``: an earlier process measured the first part of the run.
+    - ``struck``: when the last one-time fault happened; None if any fault has a duration, in which case ``ended`` is
+      used.
+    - ``taken_over``: true if an earlier process measured the first part of the run.
     """
 
     record: SteadyStateRecord
@@ -113,7 +115,7 @@ class RunMeasurements(Struct):
     ) -> Iterator[str]:
         """Wrap an injection. Before the first injection of a run, measure the steady state.
 
-        ``others`` is the fault's blast radius, and ``group`` has the target's peers.
+        ``others`` is the fault's blast radius, and ``group`` contains the target's peers.
 
         Yield why the fault must not be injected, or an empty string if it may be.
         """
@@ -218,7 +220,7 @@ class RunMeasurements(Struct):
                 found.ended = ended
 
     def keep(self, event: AuditEvent) -> bool:
-        """Delay a fault's JUDGED event until the run's steady state is concluded.
+        """Delay a fault's JUDGED event until the run's steady-state conclusion is known.
 
         Return False if the run is not measured.
         """
@@ -250,7 +252,7 @@ class RunMeasurements(Struct):
     def measure(self, run_id: str) -> None:
         """Run the probes of a run once.
 
-        Revert its faults if a probe fails, and conclude the run once measuring is done.
+        Revert the run's faults if a probe fails, and conclude the run once measuring is done.
         """
         run = self._runs[run_id]
         try:
@@ -279,7 +281,7 @@ class RunMeasurements(Struct):
         for run_id, run in list(self._runs.items()):
             run.record.close()
             if run.targets and not self.is_open(run_id) and self.is_judged(run_id):
-                self._conclude(run, "the process exited before it had measured long enough after the fault")
+                self._conclude(run, "the process exited before it finished the post-fault measurements")
             else:
                 self.write(*run.record.events(now=True))
 
@@ -315,7 +317,7 @@ def _ask_nothing(_targets: Sequence[Target]) -> Sequence[Answer]:
 def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Conclusion:
     """Combine a conclusion with the measurements of the process that started the run.
 
-    The result is at best inconclusive, because nothing was measured between the two processes.
+    The result is at best inconclusive, because nothing was measured during the handover.
     """
     bad = {
         item.probe: item.detail
@@ -337,7 +339,7 @@ def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Con
 
 
 def _with_conclusion(event: AuditEvent, conclusion: Conclusion) -> AuditEvent:
-    """Adjust a fault's outcome for whether the steady state held."""
+    """Adjust a fault's outcome according to whether the steady state held."""
     data = OutcomeData.of(event)
     if conclusion.result == "broken":
         is_new = data.outcome == BAD and data.coded_detail.code is not Code.STEADY_STATE_BROKEN

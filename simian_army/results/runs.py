@@ -48,7 +48,10 @@ def _monkey_result(run: RunRecord) -> Result:
 
 
 def _tests_result(run: RunRecord) -> Result:
-    """Return the overall result of a run's resilience tests. Untested workloads are ignored if any was tested."""
+    """Return the overall result of a run's resilience tests.
+
+    Untested workloads are ignored, unless no workload was tested.
+    """
     results = [(fault.name, fault_result(fault)) for fault in run.injected]
     if len(results) == 1:
         return results[0][1]
@@ -128,7 +131,7 @@ def _success(run: RunRecord) -> str:
 
 
 def _with_unmeasured(found: Result, run: RunRecord) -> Result:
-    """Add to a result's reason an explanation of why some Services got no requests although ``traffic`` is enabled."""
+    """Extend a result's reason to explain why some Services got no requests although ``traffic`` is enabled."""
     reasons = join_first(list(dict.fromkeys(reason.text for reason in run.unmeasured)), NAMED, "; ")
     if not (reasons and run.injected):
         return found

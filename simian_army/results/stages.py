@@ -1,8 +1,8 @@
 """Limit how many targets a monkey selects, in stages: up one stage after passing runs, and down one after a failure.
 
-A monkey's stage is derived from the ledger without reading all of its runs. After enough consecutive passes a monkey
-always reaches the last stage, and it stays there until a run fails. So the stage depends only on the runs around the
-last failure, and on those that end after this process first reads the ledger.
+A monkey's stage is derived from the ledger without reading all of the monkey's runs. After enough consecutive passes a
+monkey always reaches the last stage, and it stays there until a run fails. So the stage depends only on the runs around
+the last failure, and on those that end after this process first reads the ledger.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Ex
     wider = (
         "this is the last stage"
         if is_last
-        else f"{position.clean_runs} of {stages.widen_after} consecutive passes needed for the next stage"
+        else f"the next stage needs {stages.widen_after} consecutive passes ({position.clean_runs} so far)"
     )
     why = f"{amount} is allowed, {position.why}; {wider}"
     return Exposure(amount.at_most(eligible), position.stage + 1, stage_count, why)
@@ -139,8 +139,8 @@ def run_outcomes(judged: Sequence[AuditEvent], pending: Collection[str]) -> list
 class StageTracker(Struct):
     """Computes how many targets a monkey's next run may affect.
 
-    ``stages`` has the stages of each monkey that uses them, by name. ``span`` is the number of ledger rows initially
-    read on each side of the last failed run. Runs outside the cluster ``cluster_uid`` do not count.
+    ``stages`` maps the name of each monkey that uses stages to its stages. ``span`` is the number of ledger rows
+    initially read on each side of the last failed run. Runs outside the cluster ``cluster_uid`` do not count.
     """
 
     ledger: Ledger

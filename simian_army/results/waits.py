@@ -29,7 +29,7 @@ REASONS: dict[State, str] = {
     "failed": "run {run} is waiting for analysis, because {fault} failed at {time}: {detail}",
 }
 
-ANALYSE = "To allow releases, including the fix, record the cause and remedy", "analyse {}"
+ANALYSE = "To unblock releases (even the release of a fix), record the cause and remedy", "analyse {}"
 NEXT_STEPS: dict[State, tuple[str, str]] = {
     "held": ("Wait until the fault ends, or end the test now", "revert {}"),
     "stuck": (
@@ -37,7 +37,7 @@ NEXT_STEPS: dict[State, tuple[str, str]] = {
         "revert {} --force --reason TEXT",
     ),
     "recorded": ("To revert the fault and verify the result", "revert {}"),
-    "recovering": ("Wait for the result. To check that an agent is running to observe the recovery", "status"),
+    "recovering": ("Wait for the result. Only a running agent can observe the recovery. To check for one", "status"),
     "unchecked": ANALYSE,
     "failed": ANALYSE,
 }
@@ -133,8 +133,9 @@ def _recovering(
 ) -> Iterator[ReleaseWait]:
     """Yield a release blocker for each fault that has no outcome yet. ``faults`` are pairs of intent and end events.
 
-    An outcome may never be recorded, for example if a pod never comes back or no agent is running. So once the recovery
-    limit has passed, analysing the run unblocks the release. Otherwise the fix could never be released.
+    An outcome may never be recorded, for example if a pod never comes back or no agent is running. Therefore, once the
+    recovery limit has passed, analysing the run unblocks the release. Without this rule, a fix for the problem could
+    never be released.
     """
     runs = {intent.run for intent, _ in faults}
     judged = {(event.run, event.target) for event in ledger.read_runs(runs, Phase.JUDGED)}

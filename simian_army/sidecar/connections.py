@@ -19,8 +19,8 @@ _FULL = 16384  # queued bytes at which a writer blocks; there may be far more
 class Connection(Value):
     """A connection, with the port number at each end.
 
-    - ``left``: the other end has closed it.
-    - ``blocked``: the other end is not reading.
+    - ``left``: true if the other end has closed the connection.
+    - ``blocked``: true if the other end is not reading.
     """
 
     local_port: int

@@ -17,8 +17,9 @@ class Progress(Value):
     """State that must survive a container restart.
 
     - ``began``: when the sidecar first started, in seconds since the node booted.
-    - ``accepted``: the connections that the pod had accepted by then.
-    - ``tested``: the pod may receive traffic, because its upstreams are reachable and any measured Service responded.
+    - ``accepted``: how many connections the pod had accepted by then.
+    - ``tested``: true if the pod may receive traffic, because its upstreams are reachable and any measured Service
+      responded.
     - ``before``: the response time of the Service or host before the fault; None if it was not measured.
     - ``over``: why the fault is over; empty if it is not.
     """

@@ -1,9 +1,10 @@
 """Forward toxiproxy's connections to their upstreams: ``python -m simian_army.sidecar.forwarder``.
 
 toxiproxy dials upstream for one client at a time. If one of the Service's pods disappeared silently, all other clients
-would wait for minutes. So toxiproxy dials this program instead, which accepts immediately and connects concurrently.
+would wait for minutes. So toxiproxy dials the forwarder instead, which accepts each connection immediately and connects
+to the upstreams concurrently.
 
-It runs in its own container, so that a sidecar failure does not disconnect any clients.
+The forwarder runs in its own container, so that a sidecar failure does not disconnect any clients.
 """
 
 from __future__ import annotations
@@ -99,7 +100,7 @@ async def relay(client: socket.socket, server: socket.socket) -> None:
 
 
 class _Side(asyncio.BufferedProtocol):
-    """One of the two connections of a relay, which forwards everything that it receives to the ``other`` connection.
+    """One of a relay's two connections. It forwards everything that it receives to the ``other`` connection.
 
     This callback-based design uses a quarter of the CPU time that coroutines with read and write loops would.
     """

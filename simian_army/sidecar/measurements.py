@@ -20,8 +20,8 @@ _ROUND_TRIPS = 4  # in a request over TLS; each one is delayed
 class Requests(Protocol):
     """Sends the requests that measure the response time of a Service or an external host.
 
-    - ``before``, ``after``: how many to send before and after the fault. ``pause``: the seconds between requests during
-      the fault.
+    - ``before``, ``after``: how many requests to send before and after the fault. ``pause``: the seconds between
+      requests during the fault.
     - ``must_answer``: if True, the pod receives no traffic unless there is a response before the fault.
     - ``accepted``: how many connections this pod has accepted for these requests.
     """
@@ -68,7 +68,7 @@ class Measurements:
     def measure_before(self) -> None:
         """Take the baseline measurement, and wait for it.
 
-        The requests bypass the Service, which already points to proxy pods if this pod is a replacement.
+        The requests bypass the Service, because it already points to proxy pods if this pod replaces an earlier one.
 
         Raises:
             OSError: the Service did not respond at all.
@@ -85,7 +85,7 @@ class Measurements:
 
     @property
     def during(self) -> Measurement | None:
-        """The measurement from the latest requests during the fault."""
+        """The response times of the most recent requests sent during the fault."""
         return self._during_timer.result() if self._during_timer else None
 
     def measure_during(self, *, in_use: bool) -> None:

@@ -105,7 +105,7 @@ class HostGreetings:
     """Times an external host's first response (see ``Greeting``), either through this pod's toxiproxy or bypassing it.
 
     These connections always go through the forwarder, which blocks addresses inside the cluster. ``accepted`` counts
-    the connections that this pod has accepted from itself.
+    the connections that toxiproxy and the forwarder have accepted for these measurements.
     """
 
     before, after, pause = 5, 5, 5.0  # few and infrequent, because it is a third party's server

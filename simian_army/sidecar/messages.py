@@ -1,8 +1,8 @@
 """The configuration passed to a proxy pod's sidecar, and the status that it reports.
 
-The sidecar has no access to the API server. It and the forwarder read ``SidecarSpec`` from their environment. The agent
-sends later commands as pod annotations, which the kubelet writes to a file. Each line that the sidecar logs is a
-``SidecarStatus``.
+The sidecar has no access to the API server. The sidecar and the forwarder both read ``SidecarSpec`` from their
+environment. The agent sends later commands as pod annotations, which the kubelet writes to a file. Each line that the
+sidecar logs is a ``SidecarStatus``.
 
 The agent and the sidecar may be different versions. Both ignore unknown fields, and a new field needs a default.
 """
@@ -79,7 +79,7 @@ class ServiceRequest(Value):
 class Greeting(Value):
     """Measures an external host's response time, from sending ``data`` to the first byte of the response.
 
-    ``port`` is one of the proxied ports. Empty ``data`` is for protocols in which the server sends first.
+    ``port`` is one of the proxied ports. Empty ``data`` is for protocols in which the server sends the first message.
     """
 
     port: int
@@ -101,16 +101,17 @@ class OutsideHost(Value):
 class SidecarSpec(Value):
     """The sidecar's configuration.
 
-    - ``toxics``: toxiproxy's term for disturbances such as a delay, in its API format: ``type``, ``stream``,
+    - ``toxics``: the disturbances to apply, such as a delay, in toxiproxy's API format: ``type``, ``stream``,
       ``toxicity``, ``attributes``.
     - ``until``: the fault's deadline, as an aware UTC time. ``seconds``: its maximum duration. The sidecar enforces
       both even if the agent is gone. A running agent restores the Service a few seconds earlier.
     - ``silence``: the fault ends if the agent does not update the ``CONFIRMED`` annotation for this many seconds. A
       container restart resets this timer, but not the two limits above.
-    - ``drain``: seconds that open connections get to finish when the pod is deleted. The pod's termination grace period
-      is longer.
-    - ``linger``: the minimum seconds that a deleted pod keeps running, since it may still receive new connections.
-    - ``request``, ``greeting``: how to measure a Service or an external host. With None, nothing is measured.
+    - ``drain``: how many seconds open connections have to finish when the pod is deleted. The pod's termination grace
+      period is longer.
+    - ``linger``: the minimum time in seconds for which a deleted pod keeps running, since it may still receive new
+      connections.
+    - ``request``, ``greeting``: how to measure a Service or an external host. If both are None, nothing is measured.
     - ``outside``: the external host that all ports forward to instead of their upstreams; None for a Service.
     """
 
@@ -135,7 +136,7 @@ def read_spec() -> SidecarSpec:
 
 
 class Measurement(Value):
-    """Response time statistics: the number of requests sent and failed, and the successful ones' p50 and p99 in ms.
+    """Response time statistics: counts of sent and failed requests, and p50 and p99 (ms) of successful ones.
 
     ``proxied`` is how many successful requests went through a proxy pod, or None if that is unknown.
     """

@@ -52,7 +52,7 @@ class RequestTimer:
         return bool(self._threads)
 
     def send_in_background(self, count: int = 1) -> None:
-        """Send requests in the background, unless too many are still in flight."""
+        """Send requests in the background, unless too many earlier requests are still in flight."""
         if self.running and len(self._threads) >= _MAX_OPEN:
             return
         self._threads.append(threading.Thread(target=self.send_and_wait, args=(count,), daemon=True))

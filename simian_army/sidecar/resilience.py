@@ -1,11 +1,11 @@
-"""The sidecar of a test pod: it sends requests to the application, and forwards one dependency.
+"""The sidecar of a test pod: it sends requests to the application, and proxies the traffic to one dependency.
 
 This file is the container's whole program. It runs with ``python3 -c`` on a stock image, so it may use only the
 standard library. Kubernetes expands variable references in a command, so the file must contain no dollar sign.
 
-The sidecar only measures, without deciding test results, and listens only on loopback. It reads the current ``Step``
-from a file that the kubelet fills from an annotation, and prints a ``Tick`` with its measurements several times a
-second.
+The sidecar takes measurements but does not decide test results, and it listens only on loopback. It reads the current
+``Step`` from a file that the kubelet fills from an annotation, and prints a ``Tick`` with its measurements several
+times a second.
 """
 
 from __future__ import annotations

@@ -83,7 +83,7 @@ class Sidecar:
         self._report_due = clock.monotonic()
 
     def run(self, deleted: threading.Event) -> None:
-        """Run the loop until the pod is ``deleted``, as signalled by SIGTERM, and its connections have closed."""
+        """Run the loop until the pod is deleted (SIGTERM sets ``deleted``) and its connections have closed."""
         try:
             while self.step(deleted=deleted.is_set()):
                 self._clock.wait(threading.Event(), STEP)
@@ -158,7 +158,7 @@ class Sidecar:
         self._locations.ready.touch()
 
     def _end_toxics(self) -> None:
-        """End the effect of the toxics. While clients may still connect, do so in a way that cannot hang toxiproxy."""
+        """Disable the toxics. If clients may still connect, use a method that cannot make toxiproxy hang."""
         toxics = read_toxics(self._api)
         if self._is_bypassed:
             remove_toxics(self._api, toxics)

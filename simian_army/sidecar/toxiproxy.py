@@ -67,7 +67,7 @@ class ToxiproxyApi:
 
 
 def create_proxies(api: ToxiproxyApi, ports: Iterable[ProxiedPort], toxics: Iterable[Mapping[str, Any]]) -> None:
-    """Create the missing proxies. Each accepts connections only after all of its toxics are set.
+    """Create the missing proxies. Each proxy accepts connections only after all of its toxics are set.
 
     Raises:
         OSError: see ``ToxiproxyApi.call``.
@@ -103,10 +103,10 @@ def read_toxics(api: ToxiproxyApi) -> list[Toxic]:
 def zero_short_delay(api: ToxiproxyApi, toxic: Toxic) -> bool:
     """Set a short latency toxic to 0 ms, and return whether that worked. Data that is already delayed still waits.
 
-    Unlike a removal or a valid update, for which toxiproxy waits on every connection, this cannot be blocked by a
-    client. The update is deliberately invalid: toxiproxy applies its attributes but rejects its ``toxicity`` value, and
-    so leaves the connections alone. That behaviour is undocumented, so the result is read back. Other toxics cannot be
-    ended this way: raising the bandwidth would crash toxiproxy.
+    A client can block a removal or a valid update, because toxiproxy then waits on every connection. It cannot block
+    this update. The update is deliberately invalid: toxiproxy applies its attributes but rejects its ``toxicity``
+    value, and so leaves the connections alone. That behaviour is undocumented, so the result is read back. Other toxics
+    cannot be ended this way: raising the bandwidth would crash toxiproxy.
 
     Raises:
         OSError: see ``ToxiproxyApi.call``.
@@ -119,14 +119,14 @@ def zero_short_delay(api: ToxiproxyApi, toxic: Toxic) -> bool:
 
 
 def remove_toxics(api: ToxiproxyApi, toxics: Collection[Toxic], hanging: Collection[str] = ()) -> None:
-    """Remove the toxics, or delete their whole proxy if the removal could hang.
+    """Remove each toxic, or delete its proxy instead if the removal could hang.
 
     If a client stops reading, or disconnects before its response arrives, toxiproxy hangs when removing a toxic
     (toxiproxy issue #558), and that proxy stops serving new connections. So the proxies in ``hanging`` are deleted,
     which closes their connections, and ``create_proxies`` recreates them.
 
     Raises:
-        TimeoutError: a proxy that is not in ``hanging`` hangs.
+        TimeoutError: toxiproxy hung on a proxy that was not listed in ``hanging``.
         OSError: see ``ToxiproxyApi.call``.
     """
     problem = None

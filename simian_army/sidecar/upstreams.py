@@ -115,7 +115,7 @@ class Upstreams:
             try:
                 await self._look_up(f"kubernetes.default.svc.{domain}")
             except OSError as error:
-                advice = f"if {domain} is not the DNS domain of the cluster, set cluster_domain"
+                advice = f"if {domain} is not the cluster's DNS domain, set cluster_domain"
                 raise OSError(f"{error}; {advice}") from error
         for upstream in upstreams:
             (await self.connect(upstream)).close()
@@ -159,7 +159,7 @@ async def _connect_to_service(address: str, port: int) -> socket.socket:
             if refusals == REFUSALS:
                 raise OSError(f"{_reason(error, SERVICE_SECONDS)}, {REFUSALS} times") from error
             await asyncio.sleep(REFUSAL_PAUSE)
-    raise OSError(f"no response to {SERVICE_ATTEMPTS} attempts of {SERVICE_SECONDS:g} s each")
+    raise OSError(f"no response after {SERVICE_ATTEMPTS} attempts of {SERVICE_SECONDS:g} s each")
 
 
 async def _open(address: str, port: int, seconds: float) -> socket.socket:
@@ -181,7 +181,7 @@ async def _open(address: str, port: int, seconds: float) -> socket.socket:
 
 
 def _reason(error: OSError, seconds: float) -> str:
-    """Describe a connection failure, given its timeout in seconds, without revealing the address."""
+    """Describe a connection failure without revealing the address. ``seconds`` is the connection timeout."""
     return os.strerror(error.errno) if error.errno else f"no response within {seconds:g} s"
 
 

@@ -83,7 +83,7 @@ class CloudWorld:
         self._made_by: dict[str, Samples] = {}
 
     def port(self) -> Any:
-        """Return the shared connection. It is reused because creating its clients takes half a second."""
+        """Return the shared AWS connection, which is reused because creating its clients takes half a second."""
         return self._aws
 
     def target(self, kind: str) -> Target:
@@ -109,7 +109,7 @@ class CloudWorld:
         return target
 
     def samples(self, kind: str) -> Samples:
-        """Return the factory for a kind in ``SAMPLES``. After this call, ``look`` and ``marks`` include that kind."""
+        """Return the resource factory for a kind in ``SAMPLES``, and include that kind in ``look`` and ``marks``."""
         return self._samples.setdefault(kind, SAMPLES[kind](self._client, self._server))
 
     def look(self) -> Json:
@@ -151,7 +151,7 @@ class CloudWorld:
         return list(replace_value(self._aws, settings=replace(self._aws.settings, marked=tuple(kinds))).marked())
 
     def change(self, target: Target, before: Json) -> None:
-        """Simulate a concurrent writer: start the instance or resume a group's suspended process, and add a tag."""
+        """Simulate a concurrent writer: add a tag, and start the instance or resume the group's suspended process."""
         del before
         if samples := self._made_by.get(target.id):
             samples.change(target)
@@ -190,7 +190,7 @@ class CloudWorld:
         self._tag(target, aws_marks.to_tags(mark))
 
     def strip(self, target: Target) -> None:
-        """Remove the tags that store fault marks from the target."""
+        """Remove the target's fault marks, which are stored in tags."""
         if samples := self._made_by.get(target.id):
             tags = self._aws.get(target) or {"Tags": {}}
             samples.tag(target, dict.fromkeys(tags["Tags"].keys() - _without_marks(tags["Tags"]).keys()))

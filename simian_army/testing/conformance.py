@@ -61,7 +61,7 @@ CHECKS = (
 
 
 class FaultCase(RenamedValue):
-    """A set of parameters to test a fault kind with, plus the target kind if it supports several."""
+    """The parameters for one test of a fault kind, plus the target kind if the fault supports several."""
 
     params: Json = NOTHING
     target_kind: str = ""
@@ -93,8 +93,8 @@ def conformance(
     wrong = [name for name, reason in without.items() if name not in names or not reason]
     if wrong:
         raise ValueError(
-            f"without: {', '.join(wrong)}: specify a reason, and the name of a check that applies to this fault: "
-            f"{', '.join(names)}"
+            f"invalid entries in `without`: {', '.join(wrong)}. Each entry needs a reason and "
+            f"the name of a check that applies to this fault (available: {', '.join(names)})"
         )
     asked = tuple(name for name in names if name not in without)
     attributes = {
@@ -113,7 +113,7 @@ class Suite(unittest.TestCase):
     """The base class of the test classes that ``conformance`` returns.
 
     ``fault`` is the fault kind, and ``opens`` creates its test platform. ``asked`` lists the checks that run, and
-    ``without`` maps each skipped check to the reason.
+    ``without`` maps each skipped check to the reason for skipping it.
     """
 
     fault: ClassVar[Any]

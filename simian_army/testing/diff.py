@@ -15,7 +15,7 @@ FOREIGN_VALUE = "theirs00"
 """The value written by a simulated third party. It is valid as a name, an image, a label, a host and base64."""
 
 _NAME_KEYS = ("name", "key", "ProcessName")
-_JSON_TYPES = "a dict of dict, list, str, int, float, bool and None; no tuple, set, date or NaN"
+_JSON_TYPES = "a dict containing only dict, list, str, int, float, bool and None, with no tuple, set, date or NaN"
 
 
 def changed_paths(old: Json, new: Json) -> list[Path]:
@@ -72,7 +72,8 @@ def _item_name(item: Any) -> str:
 def change_again(before: Any, now: Any) -> Any:
     """Simulate another writer: return ``now`` with a new value in every field that differs from ``before``.
 
-    The new value differs from both snapshots. That is impossible for a boolean, so it is reset to its original value.
+    The new value differs from both snapshots. That is impossible for a boolean, so a boolean is reset to its original
+    value.
     """
     if before == now:
         return now

@@ -51,8 +51,8 @@ class OnePort:
     """A fake ``KubernetesPort`` that holds one object.
 
     ``obj`` is that object, or None; its metadata must include name, uid and resourceVersion. ``acts`` records the
-    operations performed on it. Each patch first pops and calls the first function in ``before_patch``, which can modify
-    the object to simulate a concurrent writer.
+    operations performed on it. Before each patch, the next function in ``before_patch`` is removed from the list and
+    called. That function can modify the object to simulate a concurrent writer.
     """
 
     obj: Obj | None

@@ -71,7 +71,7 @@ class KubernetesWorld:
         return _PortWithExec(self._connect(), self)
 
     def target(self, kind: str) -> Target:
-        """Create a new target. A pod comes with its Deployment, and a node with its own zone and two pods."""
+        """Create a new target. A pod comes with its Deployment, and a node gets its own zone and two pods."""
         self._target_count += 1
         name = f"{kind}-{self._target_count}"
         objects = [copy_as(self._like[kind], name)] if kind in self._like else target_objects(kind, name)
@@ -133,7 +133,7 @@ class KubernetesWorld:
         self._update(target, change_object)
 
     def remove(self, target: Target) -> None:
-        """Delete the target immediately, and recreate it under the same name unless a controller will."""
+        """Delete the target immediately, and recreate it under the same name unless a controller will replace it."""
         key = self._key(target)
         self._server.cluster.store.remove(key)
         for obj in self._objects_of.get(target.id, ()):
@@ -160,7 +160,7 @@ class KubernetesWorld:
         self._update(target, add_mark)
 
     def strip(self, target: Target) -> None:
-        """Remove the label and annotation that store a fault's mark from the target."""
+        """Remove the fault's mark (a label and an annotation) from the target."""
 
         def remove_mark(obj: Json) -> dict[str, Any]:
             metadata = {

@@ -57,7 +57,7 @@ def require_evidence(result: Evidence) -> Evidence:
     Raises:
         Nonconformity: the result is not an ``Evidence``.
     """
-    expect(isinstance(result, Evidence), f"observe and revert must return Evidence, and one of them returns {result!r}")
+    expect(isinstance(result, Evidence), f"observe and revert must return Evidence, but one of them returns {result!r}")
     return result
 
 
@@ -77,7 +77,7 @@ class FaultHarness(RenamedValue):
     targets: list[Target] = []  # noqa: RUF012 - msgspec copies it
 
     def kind(self, probe: CallWatcher | None = None) -> FaultKind:
-        """Create a fresh instance of the fault kind, as a new process would. ``probe`` watches its port's calls."""
+        """Create a fresh instance of the fault kind, as a new process would. ``probe`` watches its platform calls."""
         port = self.world.port()
         kind = self.make(probe.wrap(port) if probe else port)
         add_new_names(type(kind))
@@ -137,7 +137,7 @@ class FaultHarness(RenamedValue):
         return fault_of_json(fault.target.id, json.loads(text))[0]
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
-        """Revert the fault from its ledger record with a new fault kind instance, retrying while in progress."""
+        """Revert the fault from its ledger record with a new fault kind instance. Retry until the revert finishes."""
         kind, recorded = self.kind(), self.written(fault)
 
         def try_once() -> Evidence:

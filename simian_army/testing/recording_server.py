@@ -1,4 +1,4 @@
-"""An embedded API server for the conformance suite. It records permissions and writes, and runs controllers faster."""
+"""An embedded API server for the conformance suite. It records permissions and writes, and speeds up controllers."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete
 class RecordingServer(KubeServer):
     """The embedded API server, with a record of its requests.
 
-    ``asked`` holds the verb, group, resource and subresource of every request, and ``done`` those of the successful
-    writes.
+    ``asked`` holds the verb, group, resource and subresource of every request, and ``done`` holds the same for each
+    successful write.
     """
 
     def __init__(self, seed: Sequence[dict[str, Any]]) -> None:
@@ -58,7 +58,7 @@ class RecordingServer(KubeServer):
             self._copy_annotations(key)
 
     def _copy_annotations(self, key: Key) -> None:
-        """Copy a Deployment's annotations to its ReplicaSets. Like the real controller, never remove any from them."""
+        """Copy a Deployment's annotations to its ReplicaSets. Like the real controller, never remove an annotation."""
         deployment = self.cluster.store.get(key) or {}
         annotations = (deployment.get("metadata") or {}).get("annotations") or {}
         if not annotations:

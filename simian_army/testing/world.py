@@ -48,11 +48,11 @@ class World(Protocol):
         ...
 
     def writes(self) -> int:
-        """Return the number of successful writes so far through the connections from ``port``."""
+        """Return the number of successful writes made so far through connections that ``port`` returned."""
         ...
 
     def asked(self) -> Sequence[tuple[str, ...]]:
-        """Return the permission needed by each request so far through the connections from ``port``.
+        """Return the permission needed by each request made so far through connections that ``port`` returned.
 
         The format matches a fault kind's ``permissions``. The result is empty if the platform has no permissions.
         """
@@ -75,7 +75,7 @@ class World(Protocol):
         ...
 
     def forge(self, target: Target, mark: Mark) -> None:
-        """Write this mark to the target, replacing any other, as a user without the fleet's key could."""
+        """Simulate a user who lacks the fleet's key: write this mark to the target, replacing any existing mark."""
         ...
 
     def strip(self, target: Target) -> None:

@@ -33,7 +33,7 @@ class Analysis(Struct):
     warned: float = 0.0
 
     def should_warn(self, now: float) -> bool:
-        """Return whether it is time to warn that this step is still inconclusive, and if so, restart the interval."""
+        """Return whether it is time to warn that this step is still inconclusive. If so, reset the warning timer."""
         is_due = now - max(self.step_began, self.warned) >= WARN_EVERY
         if is_due:
             self.warned = now
@@ -46,7 +46,7 @@ class Analyses(Struct):
     _current: dict[Hashable, Analysis] = field(default_factory=dict)
 
     def poll(self, rollout: Hashable, now: float, *, revision: str | None = None, step: str | None = None) -> Analysis:
-        """Return a rollout's analysis, after starting a new attempt or step if the previous one has ended.
+        """Return a rollout's analysis. If the previous attempt or step has ended, start a new one first.
 
         Set ``revision`` if successive revisions share a release name, so that earlier samples never count. Set
         ``step`` if a passing verdict advances the rollout to its next step.

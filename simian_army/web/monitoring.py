@@ -1,6 +1,7 @@
 """Serve an agent's metrics and health checks.
 
-Nearly every agent runs this, so it is a bare ASGI application: Starlette's router and thread pool would cost memory.
+Nearly every agent serves these routes, so they use a bare ASGI application to save the memory that Starlette's router
+and thread pool would need.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ Routes = Mapping[str, Callable[[], Reply]]
 
 
 def serving_monitoring(listening: socket.socket, routes: Routes, token: str = "") -> AbstractContextManager[str]:
-    """Serve GET and HEAD requests for the routes, and yield the URL. A ``token`` is required for every path."""
+    """Serve GET and HEAD requests for the routes, and yield the URL. If set, ``token`` protects every path."""
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         try:

@@ -1,4 +1,4 @@
-"""Serve Starlette routes with uvicorn in a thread. Slow, idle or numerous clients never starve other clients."""
+"""Serve Starlette routes with uvicorn in a thread. Slow or idle clients, however many, never starve the others."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ async def read_body(request: Request) -> bytes:
     if len(body) > MAX_REQUEST:
         raise HTTPException(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"the body exceeds the limit of {MAX_REQUEST} bytes")
     if not is_complete:
-        raise HTTPException(HTTPStatus.REQUEST_TIMEOUT, "the body did not arrive in time")
+        raise HTTPException(HTTPStatus.REQUEST_TIMEOUT, "the request body did not arrive in time")
     return body
 
 
@@ -171,7 +171,10 @@ class _Server(uvicorn.Server):
 
 
 class _Connection(H11Protocol):
-    """An HTTP connection that is closed if no request arrives in time. Uvicorn only times out after a response."""
+    """An HTTP connection that is closed if no request arrives in time.
+
+    Uvicorn's own idle timeout starts only after a response has been sent.
+    """
 
     limits: Limits
     head_size = 0

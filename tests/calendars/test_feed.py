@@ -73,7 +73,9 @@ def test_a_calendar_is_read_again_when_it_is_due_and_counts_until_it_is_stale() 
     with pytest.raises(CalendarError) as caught:
         feed.covers(NOW, BERLIN)
     assert str(caught.value).startswith("ical freeze.ics: the server returned 503; the last copy is ")
-    assert str(caught.value).endswith(" and valid for 1 h; no faults start until the calendar can be read")
+    assert str(caught.value).endswith(
+        " old, but a copy is only valid for 1 h; no faults start until the calendar can be read"
+    )
     source.error = None
     with pytest.raises(CalendarError):
         feed.covers(NOW, BERLIN)  # after a failure it is not read again at once

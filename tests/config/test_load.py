@@ -74,7 +74,7 @@ def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, n
         ("```yaml\nfleet: shop\n```", "remove the Markdown fence"),
         ("a: [b,\n  c\nd: 1", "simian.yaml:3: invalid YAML: expected ',' or ']', but got ':'; add a comma, or close the bracket that is opened on line 1"),
         ("a:\xa0b\nc: 1", "retype this line and the one above: they contain an invisible character"),
-        ("a:\n\xa0\xa0b: 1", "a key must be a plain string; remove its invisible character"),
+        ("a:\n\xa0\xa0b: 1", "a key must be a plain string; remove the invisible character from the key"),
         ("fleet: {{ .Values.fleet }}", "a key must be a plain string; put text that begins with { or [ in quotes"),
         ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; put text that begins with one of * & ! % @ ` in quotes"),
         ("a: 1\nb: 'c\nd: 1\n", "simian.yaml:2: invalid YAML: found unexpected end of stream; a quote is opened"),

@@ -55,7 +55,7 @@ MISTAKES = {
         ("{regions: [eu-west-1], accounts: ['123456789012'], role: simian}", ": 'simian' is not a role ARN: use arn:aws:iam:"),
     ],
     "platforms.aws.scheduler_role": [("arn:aws:iam::210987654321:role/x", ": this role is in account 210987654321, but accounts lists")],
-    "platforms.toxiproxy.endpoints": [("['http://127.0.0.1:8474/proxies']", ": use only scheme, host and port")],
+    "platforms.toxiproxy.endpoints": [("['http://127.0.0.1:8474/proxies']", ": use only the scheme, host and port")],
     "safety.min_age": [("2 fortnights", ": '2 fortnights' is not a duration"), ("true", ": true is not a duration")],
     "timezone": [
         ("\u201cUTC\u201d", ": \u201c is not a YAML quote, and would be part of the text; use \""),
@@ -79,7 +79,7 @@ MISTAKES = {
     "safety.guards": [("[{use: strict}]", "[0]: there is no guard 'strict'; available: none")],
     "safety.opt_in": [
         ("{also: [{label: a/b}]}", ".also[0].value: is missing"),
-        ("{also: [{label: a/b, value: true}]}", '.also[0].value: put it in quotes, "true"'),
+        ("{also: [{label: a/b, value: true}]}", '.also[0].value: put it in quotes, as in "true"'),
         ("{also: [{label: a, annotation: b, value: x}]}", ".also[0]: specify exactly one of label and annotation"),
         ("{also: [{label: a b, value: x}]}", ".also[0].label: 'a b' is not a valid label key"),
         ("{also: [{label: simian-army/latency, value: x}]}", ".also[0].label: Simian Army's own labels always apply"),
@@ -90,7 +90,7 @@ MISTAKES = {
     ],
     "safety.budget": [
         ("{per_day: 1/0}", ".per_day: '1/0' is not a rate: use a whole number, or a fraction"),
-        ("{per_day: 1/400}", ".per_day: '1/400' is less than one in 366 days: use 0 for never"),
+        ("{per_day: 1/400}", ".per_day: '1/400' is less than one fault every 366 days: use 0 for no faults"),
         ("{per_hour: 1/3}", ".per_hour: '1/3' is not a whole number of 0 or more; only per_day takes fractions"),
         ("{max_percent: 0.34}", ".max_percent: 0.34 looks like a fraction: use the percentage, 34"),
         ("{cooldown: two days}", ".cooldown: 'two days' is not a cooldown: use a value such as 30m, 4h, 1d"),
@@ -165,7 +165,7 @@ MISTAKES = {
     "monkeys[0].hold": [("13h", ": must be at most 12 h")],
     "monkeys[0].schedule": [
         ("2h", ": must be a section of keys and values (When the monkey runs); use a setting such as schedule: {every: 2h}"),
-        ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: every is counted from midnight"),
+        ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: `every` is counted from midnight"),
         ('{cron: "0 9 30 feb *"}', ": the schedule would never run: the date does not exist"),
         ('{cron: "0 8 * * 1-5"}', ".cron: cron implementations number weekdays differently; use names, such as mon-fri"),
         ('{cron: "0 0 1 * mon"}', ".cron: has both a day of the month and a weekday, which cron implementations combine differently"),
@@ -271,7 +271,7 @@ MISTAKES = {
     ],
     "monkeys[2].judge": [
         (CLOUD_JUDGE.replace("$members", "i-1") + "every: 1m}", ".metrics[0].dimensions: the dimensions are the same for all members"),
-        (CLOUD_JUDGE + "every: 90s}", ".every: must be whole minutes for CloudWatch"),
+        (CLOUD_JUDGE + "every: 90s}", ".every: must be a whole number of minutes for CloudWatch"),
         (CLOUD_JUDGE + "control: [web]}", ".every: a fault of 300 s yields too few samples"),
     ],
     "monkeys[0].each_group": [
@@ -295,7 +295,7 @@ def test_a_mistake_is_reported_at_its_key_with_what_to_write(tmp_path: Path, key
 
 def test_only_runs_with_a_time_can_be_announced_and_only_to_somebody(tmp_path: Path) -> None:
     (mistake,) = mistakes_with(tmp_path, {"monkeys[1].schedule": "{after: rollout}"})
-    assert mistake.startswith("monkeys[1].announce: a run after a rollout cannot be announced in advance")
+    assert mistake.startswith("monkeys[1].announce: a run triggered by a rollout cannot be announced in advance")
     (mistake,) = mistakes_with(tmp_path, {"notices[1].on": "[stuck]"})
     assert mistake.startswith("monkeys[1].announce: no entry of `notices` receives announcements")
 

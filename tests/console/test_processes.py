@@ -64,7 +64,7 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
     with running(shop, log, "console", "--port", "0", BROWSER=str(browser)) as visitor:
         assert visitor.post("/resume", reason="why not").status == 403
         shop.configure(CORDON_NODES, more="console: {start: true}")
-        until("it to begin anew", lambda: f"{visitor.url}/ and can view, stop and start" in log.read_text(), BUSY)
+        until("it to begin anew", lambda: f"{visitor.url}/ and lets you view, stop and start" in log.read_text(), BUSY)
         assert "The fleet was not halted" in visitor.post("/resume", reason="why not").text
         assert opened.read_text() == f"{visitor.url}/\n"
 

@@ -41,7 +41,7 @@ def test_an_eviction_is_a_yes_with_its_report_and_an_hour_later_a_no(shop: Shop,
     assert ask(visitor, "shop/web").startswith("✓ No.")
     assert "Faults that affected it within a day of that time pod-evict" in ask(visitor, "shop/web")
     assert ask(visitor, "shop/web", "57m").startswith("✗ Yes.")
-    assert "this ledger only starts" in ask(visitor, "shop/web", "2h")
+    assert "this ledger has no events before" in ask(visitor, "shop/web", "2h")
 
 
 def test_a_fault_on_a_node_counts_for_its_workloads_although_no_monkey_selects_them(shop: Shop) -> None:
@@ -115,7 +115,7 @@ def test_the_watchdog_may_have_reverted_a_fault_at_any_time_until_the_ledger_hea
             Target("aws", "instance", "i-1", "i-1", "1/eu", "", None, {}),
             [INJECTED, REVERTED],
             "1h",
-            "may have affected it",
+            "may have affected this target",
         ),
     ],
     ids=["no answer to the injection", "no recovery", "an instance that may be its node"],

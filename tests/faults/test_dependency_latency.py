@@ -69,7 +69,7 @@ INTERNET = {"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}], "ports": [{"port": 443}]
 @pytest.mark.parametrize(
     ("policies", "problem"),
     [
-        ([policy("closed", {}, ingress=[])], "closed prevents clients from calling the proxy pods: admit all pods to"),
+        ([policy("closed", {}, ingress=[])], "closed prevents clients from calling the proxy pods: allow ingress"),
         (
             [policy("out", {"matchLabels": {"app": "a"}}, egress=[INTERNET])],
             "out lets clients call the host, but not the",
@@ -109,7 +109,7 @@ def test_there_is_an_effect_once_a_client_has_connected() -> None:
         waiting.detail == f"{measured}; no client has connected yet; clients are affected once their DNS caches expire"
     )
     there = describe_effect(reports(5432, MEASURED), NOW)
-    counted = "3 connections went through its proxy pods; connections from before the fault did not"
+    counted = "3 connections went through its proxy pods; connections opened before the fault did not"
     assert (there.holds, there.detail) == (True, f"{measured}; {counted}")
 
 

@@ -63,9 +63,9 @@ def rule(host: str) -> Json:
 
 
 SENDS_TO_PODS = (
-    "its load balancer targets pods directly, and clients would get errors until it has checked the proxy pods"
+    "its load balancer targets pods directly, so clients would get errors until the proxy pods pass its health checks"
 )
-STICKY = "proxy pods would send clients to other pods, which do not know their sessions; choose another Service"
+STICKY = "proxy pods would send clients to other pods, which do not have their sessions; choose another Service"
 
 REFUSED: Sequence[tuple[FakePort, str]] = [
     (used_by(**{TARGET_GROUPS: [binding()]}), f"^TargetGroupBinding x registers its pods: {SENDS_TO_PODS}"),

@@ -138,7 +138,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (
             leads_to("menu", ownerReferences=[CANARY]),
             {},
-            "the Canary menu owns it, .* choose a target without an owner",
+            "owned by the Canary menu, .* choose a target without an owner",
         ),
         (leads_to("menu", managedFields=[ROLLOUTS]), {}, "Argo Rollouts .* choose a VirtualService that no Rollout"),
         (mesh(virtual_service(http_route("menu", fault={}))), {}, "has a fault in /spec/http/0/fault"),
@@ -159,7 +159,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (
             leads_to("menu", gateway_route("HTTPRoute", "menu", {"kind": "Service", "name": "menu"})),
             {},
-            "the httproute menu is for the same Service",
+            "the httproute menu applies to the same Service",
         ),
         (applies_to("Gateway"), {}, "it applies to a Gateway, .* name only HTTPRoutes and GRPCRoutes"),
         (mesh(traffic_policy(targetSelectors=[{"kind": "HTTPRoute"}])), {}, "routes selected by label"),
@@ -171,7 +171,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         *(
             (mesh(traffic_policy(accepted), *ROUTED[-2:]), {}, reason)
             for accepted, reason in (
-                ("False", "does not accept it: as the gateway says"),
+                ("False", "has not accepted it: as the gateway says"),
                 ("", "no gateway has accepted"),
             )
         ),

@@ -137,7 +137,7 @@ def test_a_revert_restores_the_selector_first_and_then_waits_for_the_last_measur
         "spec.selector restored, proxy pods deleted; asked 300 ms; "
         "measured p50 1 ms before, 302 ms during (p99 340 ms), 1.2 ms after; "
         "18 of 18 probe requests, and 80 connections in total, went through its proxy pods; "
-        "connections from before the fault did not"
+        "connections opened before the fault did not"
     )
 
 
@@ -205,7 +205,7 @@ def during(requests: int, failed: int, p50: float, p99: float) -> SidecarStatus:
 
 
 FEW = "measured p50 1 ms before, 1 ms now (p99 2 ms), too few requests to see the effect"
-COUNTED = "; 40 connections went through its proxy pods; connections from before the fault did not"
+COUNTED = "; 40 connections went through its proxy pods; connections opened before the fault did not"
 
 
 @pytest.mark.parametrize(
@@ -245,7 +245,7 @@ def test_asked_and_measured_values_stand_side_by_side(found: tuple[bool, str], e
 
 
 FAST, FAILED, HALF_FAILED = during(9, 0, 1, 2), during(9, 9, 0, 0), during(40, 20, 1, 2)
-NONE, OTHER = "which shows no effect", "all 9 requests failed now, which was not requested"
+NONE, OTHER = "which shows no effect", "all 9 requests failed now, which is not the requested effect"
 
 
 @pytest.mark.parametrize(

@@ -92,11 +92,11 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     (with_policies(policy("net", {}, ingress=[{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}])), "net prevents proxy"),
     (
         with_policies(policy("web", {}, egress=[{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}])),
-        r"pods with its labels \(some network plugins, such as Cilium, never match pods with an ipBlock\): allow it",
+        r"behind the Service \(some network plugins, such as Cilium, never match pods with an ipBlock\): allow that",
     ),
     (
         with_policies(policy("front", WEB, ingress=[{}])),
-        "front limits who may call its pods.* add a NetworkPolicy that selects app.kubernetes.io/managed-by=simian-army",
+        "front restricts access.* add a NetworkPolicy that selects app.kubernetes.io/managed-by=simian-army",
     ),
     (
         with_policies(policy("out", {}, egress=[{"ports": [{"port": 53}]}])),
@@ -108,7 +108,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (
         with_policies(policy("client", SHOP, egress=[{"to": [{"podSelector": WEB}]}])),
-        "NetworkPolicy client lets clients call its pods, but not the proxy pods",
+        "NetworkPolicy client lets clients call the Service's pods, but not the proxy pods",
     ),
 ]
 

@@ -54,7 +54,7 @@ def test_irregular_requests_are_averaged_by_second(tmp_path, share, code):
         rows = "".join(f"{START + chance.uniform(0, 300)},{int(chance.random() < failing)}\n" for _ in range(1500))
         (tmp_path / name).write_text(f"timestamp,failed\n{rows}")
     done = run_simian("judge", "new.csv", "old.csv", "--allow", "0.005", cwd=tmp_path)
-    assert (done.returncode, "the mean of each 1 s" in done.stderr) == (code, True), done
+    assert (done.returncode, "averaged every 1 s" in done.stderr) == (code, True), done
 
 
 def test_every_row_of_a_timestamp_has_the_same_weight(read):

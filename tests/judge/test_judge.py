@@ -67,7 +67,7 @@ def test_a_guard_that_changes_slowly_needs_more_time() -> None:
 
     problems = Judge([LATENCY]).check_before([slow], [latencies(2)])
 
-    assert problems == ["latency: changes too slowly to judge in 60 samples: plan at least 84"]
+    assert problems == ["latency: changes too slowly to judge in 60 samples: plan at least 84 samples"]
 
 
 def test_two_samples_past_a_hard_limit_stop_the_fault() -> None:

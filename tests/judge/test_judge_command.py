@@ -69,7 +69,7 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
             [0.001] * 60,
             [0] * 60,
             FAIL,
-            "above 0 in 60 of 60 samples where unaffected members are 0; a percent",
+            "above 0 in 60 of 60 samples where unaffected members report 0; a percent",
         ),
         ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "above 0 in 20 of 60 samples where unaffected"),
         ([-1] * 60, [1] * 60, UNCLEAR, "negative in 60 of 60 samples; a percentage of a negative value is meaningless"),
@@ -158,7 +158,7 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
     ("content", "options", "message"),
     [
         ("time,latency\nmonday,1", "", "new.csv:2: 'monday' is not a time"),
-        ("time,latency\n1,fast", "", "new.csv:2: 'fast' is not a number for latency"),
+        ("time,latency\n1,fast", "", "new.csv:2: 'fast' is not a number: set latency"),
         ("time,latency\n1,2,3", "", "new.csv:2 has 3 values for 2 columns"),
         ("1,2\n3,4", "", "new.csv:1 is not a header"),
         ("time,latncy\n1,2", "", "no metric in common: latncy and latency"),

@@ -58,7 +58,7 @@ def test_an_autoscaler_is_told_how_many_pods_it_must_keep() -> None:
 def test_what_may_run_only_when_there_is_work_is_not_kept_running() -> None:
     finding = find("replicas", replicas=1, autoscalers=[Autoscaler("ScaledObject", "db", "spec.minReplicaCount", 1, 5)])
     assert finding.remedy == ""
-    assert "in ScaledObject db, unless it is meant to scale to zero" in finding.detail
+    assert "in ScaledObject db, unless the workload is meant to scale to zero" in finding.detail
 
 
 def test_the_loss_of_a_node_is_survived_with_more_pods_only_if_they_are_interchangeable() -> None:
@@ -139,7 +139,7 @@ def test_probes_at_a_named_port_and_at_its_number_are_the_same() -> None:
         "readinessProbe": {"httpGet": {"path": "/", "port": "http"}},
         "livenessProbe": {"httpGet": {"path": "/", "port": 80}},
     }
-    assert "equals the readiness probe: db" in find("liveness-probe", **{CONTAINERS: [container]}).detail
+    assert "probes are identical: db" in find("liveness-probe", **{CONTAINERS: [container]}).detail
 
 
 def test_a_budget_may_keep_the_only_pod_of_a_workload() -> None:

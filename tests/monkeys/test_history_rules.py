@@ -38,7 +38,7 @@ def broken(*faults: PastFault, **history: Any) -> list[str]:
 
 def test_a_workload_that_opted_in_needs_a_clean_fault_now_and_then() -> None:
     (finding,) = find([fault(2, "inconclusive"), fault(40)])
-    assert "no test has passed for 30 days (the last was pod-evict, 40 days ago, run run40)" in finding.detail
+    assert "no test has passed for 30 days (the last pass was pod-evict, 40 days ago, run run40)" in finding.detail
     assert finding.remedy == EVICT
     assert broken() == ["untested"]
     assert broken(fault(29)) == broken(opted_in=False) == broken(days=29.0) == broken(days=None) == []

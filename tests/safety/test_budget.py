@@ -100,7 +100,7 @@ def test_a_place_may_be_unknown_or_none() -> None:
     unknown = check(Limits(per_zone=1))
     assert denied(unknown) == "the zone of pod shop/web-1 is unknown (per_zone)"
     assert unknown.fix and unknown.fix.text == (
-        "label its node topology.kubernetes.io/zone and allow the agent to list nodes, or remove per_zone"
+        "add the label topology.kubernetes.io/zone to its node and allow the agent to list nodes, or remove per_zone"
     )
     of_a_proxy = check(Limits(per_zone=1), target=proxy()).fix
     assert of_a_proxy and of_a_proxy.text == "remove per_zone"
@@ -161,14 +161,16 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
         return check(Limits(max_percent=percent), *recent, **more)
 
     verdict = drain(4, 5)
-    assert denied(verdict) == f"this fault stops 4 of 5 pods of {WEB}, and 34 % allows 1 (max_percent)"
+    assert (
+        denied(verdict) == f"this fault stops 4 of 5 pods of {WEB}, and the limit of 34 % allows only 1 (max_percent)"
+    )
     assert verdict.fix and verdict.fix.text == (
         f"spread the pods of {WEB} over more nodes or zones: only 1 may be stopped at a time"
     )
     assert allowed(drain(3, 10)).endswith("; the fault stops at most 34 % of each group (max_percent)")
     verdict = drain(3, 10, 34, open_fault("uid-web-9", WEB))
     assert denied(verdict) == (
-        f"this fault stops 3 of 10 pods of {WEB}, 1 other fault is active there, and 34 % allows 3 (max_percent)"
+        f"this fault stops 3 of 10 pods of {WEB}, 1 other fault is active there, and the limit of 34 % allows only 3 (max_percent)"
     )
     assert verdict.fix and verdict.fix.change == "wait"
     assert allowed(drain(3, 10, 34, open_fault("uid-web-1", WEB))), "the same pod, not another one"

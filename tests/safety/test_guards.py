@@ -248,7 +248,7 @@ def test_faults_are_injected_only_where_the_configuration_says() -> None:
     assert allowed(guard(scene(identity=CLUSTER, dry_run=False))).endswith("matches platforms.kubernetes.cluster_uid")
     for identity, reason in {
         None: "the identity of kubernetes cannot be read",
-        replace(CLUSTER, platform="aws"): "the identity belongs to aws, but the target is on kubernetes",
+        replace(CLUSTER, platform="aws"): "the connection is to aws, but the target is on kubernetes",
         replace(CLUSTER, id="9e2b"): f"{SERVER} is 9e2b, but platforms.kubernetes.cluster_uid is 5f1c",
     }.items():
         assert denied(guard(scene(identity=identity, dry_run=False)), final=True) == reason
@@ -346,7 +346,7 @@ def test_too_many_stuck_faults_deny_everything() -> None:
     assert allowed(StuckGuard(3)(scene(recent=elsewhere[:2])))
     reason = denied(StuckGuard(3)(scene(recent=elsewhere[:5])), final=True)
     assert reason.startswith(
-        "5 faults could not be reverted, and the whole fleet stops at 3 stuck faults (max_stuck): kind-0 on "
+        "5 faults could not be reverted, and no new faults start in the fleet once 3 are stuck (max_stuck): kind-0 on "
     )
     assert " more" not in reason
     assert denied(StuckGuard(3)(scene(recent=elsewhere)), final=True).endswith("; and 1 more")
@@ -367,7 +367,7 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "(1) were in other groups" in allowed(guard(scene(recent=[failed_run(cart)])))
+    assert "(1) affect other groups" in allowed(guard(scene(recent=[failed_run(cart)])))
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"
     assert allowed(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(facts=FINISHED),))))
     drain = failed_run("", "uid-n1", also_stopped=(WEB,))

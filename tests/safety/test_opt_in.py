@@ -90,7 +90,7 @@ def test_a_fix_gives_no_command_against_the_will_of_the_owner() -> None:
         ask = f"the owner excluded this target: ask them before you {change} Deployment web"
         assert fix(web({}, excluded, {})) == Fix("other", ask)
     other = fix(web({}, NO_MONKEY, {}))
-    assert other == Fix("other", "the owner of kube-monkey/enabled must set the value that opts in")
+    assert other == Fix("other", "ask the target's owner to set kube-monkey/enabled to its opt-in value")
 
 
 def test_an_opt_in_counts_for_one_use() -> None:

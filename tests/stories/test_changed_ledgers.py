@@ -151,7 +151,7 @@ def test_nothing_is_copied_while_an_agent_runs_with_the_new_ledger(shop: Shop) -
         ("sqlite:///simian.yaml", "not an SQLite database"),
         ("sqlite:///empty.db", "is not a ledger"),
         ("sqlite:///unused.db", "has no events to copy"),
-        ("postgresql://me:sesame@127.0.0.1:1/simian", "no server is listening there"),
+        ("postgresql://me:sesame@127.0.0.1:1/simian", "no server is listening at"),
         ("postgresql://me:${env:MISSING}@127.0.0.1:1/simian", "MISSING"),
     ],
 )

@@ -30,7 +30,7 @@ def test_a_failed_run_stops_its_group_for_months_until_it_is_explained(shop: Sho
     assert run in simian(shop, "status").stdout
     assert f"simian analyse {run}" in simian(shop, "why", "shop/web").stdout
     explained = simian(shop, "analyse", run, typed="the node was cordoned\nwatch cordons\nann\n\n")
-    assert "shop/Deployment/web may get faults again" in explained.stdout
+    assert "shop/Deployment/web is eligible for faults again" in explained.stdout
     assert "the node was cordoned" in simian(shop, "audit", "--run", run).stdout
     with shop.app() as app:
         assert run_monkey(app, "pods", 6).taken

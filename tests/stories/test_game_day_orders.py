@@ -219,9 +219,7 @@ def test_a_dry_run_of_a_monkey_does_not_pass(shop: Shop) -> None:
     code, report = GameDays(shop).run(trial)
     assert (code, report["verdict"]["result"]) == (0, "not tested")
     _, report = GameDays(shop).run(trial, REFUSED)
-    assert (
-        report["why"] == "1 of 2 steps went as expected; step 1 was a dry run of its monkey; no requests were measured"
-    )
+    assert report["why"] == "1 of 2 steps went as expected; step 1 used a dry-run monkey; no requests were measured"
 
 
 # Halts

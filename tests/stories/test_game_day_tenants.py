@@ -208,7 +208,7 @@ def test_the_status_names_a_guard_but_not_what_it_knows_of_others(team: Team, pa
         team.apply(EVICT)
         status = team.wait()
         assert "vault" in str(events(app, Phase.DENIED))
-    assert status["message"].endswith("Denied: probes: one of the fleet's or the monkey's probes is failing.")
+    assert status["message"].endswith("Denied: probes: a probe configured for the fleet or the monkey is failing.")
     assert ("vault" in str(status), "127.0.0.1" in str(status)) == (False, False)
 
 

@@ -94,7 +94,7 @@ def test_a_run_has_no_result_while_it_runs(shop: Shop, capsys: pytest.CaptureFix
 def test_the_watchdog_is_named_that_reverted_while_no_agent_ran(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     with shop.app(watchdog=True) as app:
         run_monkey(app, "nodes")
-    assert "The watchdog reverts at the deadline" in printed(shop, capsys)
+    assert "The watchdog will revert at the deadline" in printed(shop, capsys)
     shop.start_watchdog()
     shop.clock.passed += 3700
     until("the node to be uncordoned", lambda: not shop.cordoned(), 60)

@@ -39,7 +39,7 @@ class UndoWithTuple(ServiceCut):
         return {"was": tuple(selector_of(self.read_service(fault)))}
 
 
-@fails("json", "undo has was")
+@fails("json", "does not document these keys: was")
 class UnexplainedUndo(ServiceCut):
     def prepare(self, fault: Fault) -> Any:
         return {"was": selector_of(self.read_service(fault))}
@@ -88,7 +88,7 @@ class WithoutMark(ServiceCut):
         self.port.patch(fault.target, [{"op": "add", "path": LABEL_PATH, "value": VALUE}])
 
 
-@fails("write_ahead", "signed for the target")
+@fails("write_ahead", "signature that names the target")
 class WrongMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         super().inject(fault, replace(mark, mac="0" * len(mark.mac)))
@@ -274,7 +274,7 @@ class UnmarksTooEarly(ServiceCut):
         return DONE
 
 
-@fails("timeouts", "it raises RuntimeError")
+@fails("timeouts", "the fault kind raises RuntimeError")
 class RaisesOtherErrors(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         try:
@@ -283,7 +283,7 @@ class RaisesOtherErrors(ServiceCut):
             raise RuntimeError("the platform did not answer") from error
 
 
-@fails("timeouts", "as if nothing had changed")
+@fails("timeouts", "which implies no change")
 class RefusesTheUnknown(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         try:

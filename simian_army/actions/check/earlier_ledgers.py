@@ -29,8 +29,8 @@ from simian_army.recovery.watchdog.state import has_ended
 class ForgottenLedger(Value):
     """An earlier ledger whose events are missing from the current one.
 
-    - ``place``: its URL, or the path of its head file if only that remains.
-    - ``in_force``: its state that still matters, such as ``2 active faults``.
+    - ``place``: its URL, or the path of its head file if only that file remains.
+    - ``in_force``: the parts of its state that still apply, such as ``2 active faults``.
     - ``present_has_events``: the current ledger has events of its own, so the earlier one cannot be copied into it.
     """
 
@@ -42,7 +42,7 @@ class ForgottenLedger(Value):
         if not self.place.startswith(SQLITE):
             return f"this ledger is empty, but {self.place} shows that another ledger was used before"
         return (
-            f"{self.place}, which was used before, has {' and '.join(self.in_force) or 'events'} that the "
+            f"the previous ledger, {self.place}, has {' and '.join(self.in_force) or 'events'} that the "
             "current ledger lacks"
         )
 
@@ -60,7 +60,7 @@ class ForgottenLedger(Value):
 def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
     """Yield this configuration's earlier ledgers whose state still matters and is missing from the current one.
 
-    They can only be discovered through files next to the configuration or the ledger.
+    Earlier ledgers can only be discovered through files next to the configuration or the ledger.
 
     Raises:
         LedgerError: the current ledger cannot be read.
@@ -87,7 +87,7 @@ def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
 
 
 def refuse_to_forget(context: Context) -> None:
-    """Refuse to inject faults with an empty ledger while the previous ledger has state that should prevent them.
+    """Refuse to inject faults if the ledger is empty and the previous ledger has state that should block faults.
 
     Raises:
         ConfigError: the previous ledger has such state.

@@ -29,7 +29,7 @@ def check_guard_plugins(guards: Sequence[Guard]) -> Iterator[Evidence]:
     """Report whether each configured guard plug-in can be loaded."""
     for guard in guards:
         if isinstance(guard, MissingGuard):
-            hint = "it denies every fault until you fix it or remove it from safety.guards"
+            hint = "every fault is denied until you fix this guard or remove it from safety.guards"
             yield Evidence(holds=False, detail=f"guard {guard.name}: cannot be loaded: {guard.error}; {hint}")
         if isinstance(guard, ThirdPartyGuard):
             yield Evidence(holds=True, detail=f"guard {guard.name}: can be loaded")
@@ -66,7 +66,7 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
 
 
 def check_probes(guards: Sequence[Guard]) -> Iterator[Evidence]:
-    """Report each probe whose result does not depend on the target.
+    """Run each probe that does not depend on the target, and report its result.
 
     A probe that currently denies faults passes this check. A probe without a clear result does not.
     """
@@ -89,7 +89,7 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
         found = {str(scene.fault.target): probes.cannot_compare(scene) for scene in _scenes(context, entries[name])}
         problems = [f"{target}: {problem.removeprefix(f'{JUDGE}: ')}" for target, problem in found.items() if problem]
         if problems:
-            count = f"{len(problems)} of {len(found)} groups cannot be compared, so they get no fault"
+            count = f"{len(problems)} of {len(found)} groups cannot be compared, so no fault is injected into them"
             yield Evidence(holds=False, detail=f"judge of {name}: {count}; {problems[0]}")
         elif found:
             yield Evidence(holds=True, detail=f"judge of {name}: the groups can be compared ({len(found)} checked)")

@@ -27,7 +27,7 @@ def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:
     section, is_dry_run = app.context.loaded.settings.immune, app.engine.context.dry_run
     said: list[Evidence] = []
     if section.after_fault and is_dry_run:
-        said.append(_note("immune.after_fault: a dry run has no faults, so this setting has no effect"))
+        said.append(_note("immune.after_fault: a dry run injects no faults, so this setting has no effect"))
     settings = rollout_settings(app, revision_reader(app))
     if settings is None or section.after_rollout is None:
         return said, []
@@ -67,7 +67,7 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
         return "a failing rollout is only reported: set immune.rollback or immune.hook to roll it back"
     what = f"passed to {hook}"
     if responder.rollback:
-        what = f"rolled back, or under GitOps {what if hook else 'reported'}"
+        what = f"rolled back, or {what if hook else 'reported'} if managed by GitOps"
     untried = " (not called here: it would start a pipeline)" if hook else ""
     return (
         f"a dry run only reports which rollouts would be {what}"

@@ -1,6 +1,6 @@
 """Flag settings that are valid but often do not do what their author intended.
 
-`simian check` prints each as a question marked ``?``, or prints a plain statement if nothing is in doubt.
+`simian check` prints each such setting as a question marked ``?``, or prints a plain statement if nothing is in doubt.
 """
 
 from __future__ import annotations
@@ -69,9 +69,9 @@ def target_questions(
 ) -> Iterator[Evidence]:
     """Yield warnings about settings that look wrong given the targets that the monkeys find.
 
-    A monkey gets a warning if it injects nothing in some or all runs: it finds no target, a percentage rounds down to
-    zero, or it runs more often than its groups' cooldown allows. An owner in `notices` gets a warning if it owns no
-    target and no workload whose rollouts are ``watched``.
+    A monkey gets a warning if some or all of its runs would inject nothing: it finds no target, a percentage rounds
+    down to zero, or it runs more often than its groups' cooldown allows. An owner in `notices` gets a warning if it
+    owns neither a target nor one of the ``watched`` workloads.
     """
     number_of = {section.name: number for number, section in enumerate(loaded.settings.monkeys)}
     max_percent = loaded.settings.safety.budget.max_percent
@@ -110,10 +110,10 @@ def target_questions(
 def _about_share(max_percent: int, pods: int) -> OddSetting:
     """Return the warning that ``max_percent`` rounds down to zero faults even in the largest group."""
     count = "1 pod" if pods == 1 else f"{pods} pods"
-    hint = f"run {-(-100 // max_percent)} or more pods of a workload"
+    hint = f"run {-(-100 // max_percent)} or more pods per workload"
     if pods > 1:
-        hint += f", or set it to {-(-100 // pods)} if every workload may lose that percentage of its pods"
-    return "safety.budget.max_percent", f"{max_percent} % of the largest group found, {count}, allows 0 faults", hint
+        hint += f", or set max_percent to {-(-100 // pods)} if every workload may lose that percentage of its pods"
+    return "safety.budget.max_percent", f"{max_percent} % of the largest group found ({count}) allows 0 faults", hint
 
 
 def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target]) -> Iterator[OddSetting]:
@@ -128,7 +128,7 @@ def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target
         if every and groups and isinstance(cooldown, timedelta) and len(groups) * every < cooldown:
             count = "the only group" if len(groups) == 1 else f"each of the {len(groups)} groups"
             message = (
-                f"it runs every {span(every)}, but {count} that it selects from gets at most one fault in "
+                f"the monkey runs every {span(every)}, but {count} that it targets gets at most one fault in "
                 f"{span(cooldown)}"
             )
             yield f"monkeys[{number}].schedule", message, f"run it less often, or lower cooldown in {where}"
@@ -141,7 +141,7 @@ def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[Odd
         for pattern in section.owners:
             if not pattern.startswith("!") and not is_any_of(owners, (pattern,)):
                 message = f"no selected target has the owner {pattern}"
-                suggestion = f"check the name, or label a workload or namespace {OWNER}={pattern}"
+                suggestion = f"check the name, or add the label {OWNER}={pattern} to a workload or namespace"
                 yield f"notices[{number}].owners", message, suggestion
 
 
@@ -195,7 +195,7 @@ def _ask(loaded: LoadedConfig, key: str, message: str, suggestion: str) -> Evide
 
 
 class _Highest(Random):
-    """A random generator that always returns its maximum, to find the most targets that a monkey can select."""
+    """A random generator that always returns its maximum, to find how many targets a monkey can select at most."""
 
     def random(self) -> float:
         return 1 - 2**-53  # the largest float below 1, since random() never returns 1
@@ -223,7 +223,7 @@ def _about_zones(loaded: LoadedConfig) -> Iterator[OddSetting]:
             yield (
                 key,
                 f"{zone} is UTC{offset} all year, without daylight saving time",
-                "use a location, such as America/New_York",
+                "use a city-based time zone, such as America/New_York",
             )
 
 

@@ -1,4 +1,4 @@
-"""Find the budget limits that are too low for a monkey that is configured to inject a fault into every group."""
+"""Find the budget limits that prevent a monkey from injecting a fault into every group as configured."""
 
 from __future__ import annotations
 
@@ -44,7 +44,8 @@ def limits_on_reach(
         small = sorted(group for group, size in sizes.items() if percent and size * percent < 100)
         if percent and small and eligible[0].kind == "pod":
             problem = f"{monkey.name} never reaches {join_first(small, NAMED)}: {percent} % is less than one pod"
-            yield f"{key}.max_percent", problem, f"run {ceil(100 / percent)} or more pods per workload, or opt them out"
+            advice = f"run {ceil(100 / percent)} or more pods per workload, or opt out these workloads"
+            yield f"{key}.max_percent", problem, advice
 
 
 def _demand(monkey: MonkeyEntry, groups: int, context: EngineContext) -> tuple[int, float]:

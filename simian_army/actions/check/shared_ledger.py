@@ -76,7 +76,7 @@ def _other_writers(
             detail = loaded.mistake("ledger", found, f"unless this {noun} replaced {writer}, {ADVICE}")
             yield Evidence(holds=True, detail=str(detail), facts={ASKED: True})
         else:
-            yield _problem(loaded, found, f"{ADVICE}. If this {noun} replaced {writer}, this clears after one run")
+            yield _problem(loaded, found, f"{ADVICE}. If this {noun} replaced {writer}, one run clears this error")
 
 
 def _problem(loaded: LoadedConfig, problem: str, advice: str) -> Evidence:

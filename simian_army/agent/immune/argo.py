@@ -158,7 +158,7 @@ def _expect(field: str, value: str) -> Json:
 
 
 def _own_template(replica_set: Json) -> Json:
-    """Return a ReplicaSet's pod template without the fields that Argo added, so it is not seen as a new release."""
+    """Return a ReplicaSet's pod template without the fields that Argo added, which would look like a new release."""
     template = template_of(replica_set, ARGO_HASH)
     head = template["metadata"]
     with suppress(TypeError, ValueError, AttributeError):  # the annotation is missing or malformed

@@ -1,6 +1,6 @@
 """Check a rollback for side effects.
 
-These are objects that the rollback cannot restore, and restored fields that later releases would not remove.
+The check looks for objects that the rollback cannot restore, and restored fields that later releases would not remove.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Choose, record and carry out the response to a rollout that broke the steady state, at most once."""
+"""Choose, record and carry out at most one response to each rollout that broke the steady state."""
 
 from __future__ import annotations
 
@@ -127,7 +127,7 @@ class Responder(Value):
         )
 
     def _case(self, watch: Watch, rollout: Rollout, reason: str) -> CaseRow:
-        """Return the payload for the hook and the notification. Its id is stable across senders and retries."""
+        """Return the payload for the hook and the notification. Its id is the same for every sender and retry."""
         workload, old, new = rollout.workload, rollout.old, rollout.new
         return CaseRow(
             id=hashlib.sha256(_key(rollout).encode()).hexdigest()[:20],
@@ -210,9 +210,9 @@ class Responder(Value):
             raise Refused("a blackout is active, or this agent is no longer the leader")
 
     def _had_fault(self, watch: Watch) -> bool:
-        """Return True if a fault has been active on any workload at any time since shortly before the rollout.
+        """Return True if a fault has been active on any workload since shortly before the rollout began.
 
-        A fault on another workload counts because it can harm this one too.
+        A fault on another workload counts, because it can also harm the workload that was rolled out.
         """
         ledger = self.context.ledger
         since = watch.record.run.at - self.context.recovery_limit
@@ -246,9 +246,7 @@ def _check_no_flagger(cluster: Kubernetes, rollout: Rollout) -> None:
     primary = cluster.find_by_name(workload.kind, workload.scope, f"{workload.name}-primary") or {}
     for owner in items_at(primary, "metadata.ownerReferences"):
         if owner.get("kind") == "Canary":
-            raise Refused(
-                f"Flagger Canary {owner.get('name')} manages this workload: release the previous version again"
-            )
+            raise Refused(f"Flagger Canary {owner.get('name')} manages this workload: redeploy the previous version")
 
 
 def _check_no_operator(*objects: Json) -> None:

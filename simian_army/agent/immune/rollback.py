@@ -159,7 +159,7 @@ def give_back_fields(cluster: Kubernetes, workload: Target, found: Json) -> str:
 
 
 def _changed_annotations(revision: Json, workload: Json) -> dict[str, str | None]:
-    """Return the annotations to restore on the Deployment so that it matches the revision. None means removal."""
+    """Return the annotations to restore on the Deployment so that it matches the revision. None means "remove"."""
     before, now = (value_at(obj, _ANNOTATIONS) or {} for obj in (revision, workload))
     changed = sorted(key for key in {*before, *now} if before.get(key) != now.get(key))
     return {key: before.get(key) for key in changed if not key.startswith(_OF_NOW)}

@@ -1,4 +1,4 @@
-"""Detect rollouts by comparing revisions, and look up the steady state that must hold after each."""
+"""Detect rollouts by comparing revisions, and look up the steady state that must hold after each rollout."""
 
 from __future__ import annotations
 

@@ -3,7 +3,7 @@
 1. Revert the active faults in the affected groups.
 2. Roll the rollout back, if its owner opted in and no fault can be the cause (``response.py``).
 3. Record a failed result. This sends a notification and blocks further faults in the groups until ``simian analyse``.
-4. Check that the steady state recovers after a rollback, and report it if it does not.
+4. Check that the steady state recovers after a rollback, and report a failure to recover.
 
 A dry run only records what it would do. Each watch writes its events under the fault's run, or under a new run for a
 rollout.
@@ -64,9 +64,9 @@ class RolloutSettings(Value):
 class ImmuneSystem(Struct):
     """Monitors steady states after faults and rollouts. Create a new instance for each term as leader.
 
-    ``after_fault`` is the number of seconds to watch after a fault; 0 disables that. Faults are read from the ledger,
-    so their watches survive a change of leader. Rollouts are detected by comparing revisions, so a rollout is missed if
-    no agent is the leader at the time. ``rollouts`` is None if rollouts are not watched.
+    ``after_fault`` is the number of seconds to watch after a fault; 0 disables these watches. Faults are read from the
+    ledger, so their watches survive a change of leader. Rollouts are detected by comparing revisions, so a rollout is
+    missed if no agent is the leader at the time. ``rollouts`` is None if rollouts are not watched.
     """
 
     engine: Engine

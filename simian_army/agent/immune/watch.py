@@ -28,7 +28,7 @@ class Watch(Struct):
     """A steady state that is watched from ``since`` to ``until``, both in monotonic seconds.
 
     - ``targets``: the faults' targets, or the rollout's workload. ``kinds``: the fault kind for each target.
-    - ``was_good``: whether the steady state held before the rollout. If None, the first samples decide that.
+    - ``was_good``: whether the steady state held before the rollout. If None, it is determined from the first samples.
     - ``progress``: the rollout's latest state, which is no longer updated once the rollout completes.
     - ``most_serving``: the highest number of new pods that were ready at the same time.
     - ``gap_ends``: until this time, a rollout whose strategy causes downtime is allowed to have no ready pods.
@@ -56,7 +56,7 @@ class Watch(Struct):
             self.until = now + seconds
 
     def unfinished(self) -> str:
-        """Return why the rollout does not count as complete yet, or an empty string if it is complete."""
+        """Return the reason why the rollout does not count as complete yet, or an empty string if it is complete."""
         if self.progress and not self.most_serving:
             return "no pod of the new revision became ready"
         return (

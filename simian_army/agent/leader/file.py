@@ -22,8 +22,8 @@ TRIES, RETRY_AFTER = 5, 0.05
 class FileLeaseStore(Struct):
     """A ``LeaseStore`` (see ``lease.py``) backed by a file that is locked with ``flock``.
 
-    The kernel releases the lock when its holder dies, even by SIGKILL; a stopped holder (SIGSTOP) keeps it. Such locks
-    are unreliable on network file systems. The file records the holder and the time of the last renewal.
+    The kernel releases the lock when its holder dies, even from SIGKILL; a stopped holder (SIGSTOP) keeps it. Such
+    locks are unreliable on network file systems. The file records the holder and the time of the last renewal.
     """
 
     path: Path
@@ -54,7 +54,7 @@ class FileLeaseStore(Struct):
         return True
 
     def is_valid(self) -> bool:
-        """Return True if the locked file is still at ``path``. Another process could lock a replacement."""
+        """Return True if the locked file is still at ``path``. If not, another process could lock a new file there."""
         file = self._file
         if file is None:
             return False

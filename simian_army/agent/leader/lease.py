@@ -3,8 +3,8 @@
 ``RenewedLease`` implements the timing for all stores. A store is a resource that only one process can hold: a
 Kubernetes Lease, a PostgreSQL lock or a locked file (see the other modules in this package).
 
-The Kubernetes client library also implements leader election, but it lets the leader keep working after it has lost its
-Lease.
+The Kubernetes client library also implements leader election, but it lets a leader that has lost its Lease keep
+working.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class LeaseStore(Protocol):
         ...
 
     def renew(self) -> bool:
-        """Extend the lease for its full duration. Returns False if we no longer hold it."""
+        """Extend the lease for its full duration. Return False if we no longer hold it."""
         ...
 
     def is_valid(self) -> bool:
@@ -75,9 +75,10 @@ class Term(Struct):
 class RenewedLease(Struct):
     """A ``Lease`` on any store, renewed every ``interval`` seconds in a background thread.
 
-    The lease must expire for us before another process can acquire it. So each ``duration`` counts from before the
-    request was sent, on both the monotonic clock and the wall clock, and the earlier deadline applies: the monotonic
-    clock stops while a machine sleeps, and the wall clock can be reset. An expired term is never renewed.
+    This process must treat the lease as expired before another process can acquire it. Each ``duration`` therefore
+    counts from just before the request was sent, on both the monotonic clock and the wall clock, and the earlier
+    deadline applies: the monotonic clock stops while a machine sleeps, and the wall clock can be reset. An expired term
+    is never renewed.
     """
 
     store: LeaseStore
@@ -90,7 +91,7 @@ class RenewedLease(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def try_acquire(self) -> bool:
-        """Try once to acquire the lease. Return True if we hold it, including if we already did."""
+        """Try once to acquire the lease. Return True if we now hold it, even if we held it already."""
         if self.seconds_left() > 0:
             return True
         with self._lock:

@@ -50,8 +50,8 @@ class PostgresLeaseStore:
       lock is acquired until the server has been up for ``duration``.
     - If the server ends the session (a restart, ``pg_terminate_backend``), ``is_valid`` detects that on the socket.
 
-    Remaining risk: two agents may lead for up to ``duration`` if the server ends the session, manually or in a
-    failover, while the network between the server and a running leader is down.
+    Remaining risk: two agents may lead for up to ``duration`` if the session is terminated on the server, manually or
+    by a failover, while the network between the server and a running leader is down.
     """
 
     url: str = field(repr=False)
@@ -169,7 +169,7 @@ class PostgresLeaseStore:
             yield
         except (psycopg.Error, OSError) as error:
             text = mask_secrets(" ".join(str(error).split()), secrets_in(parse_url(self.url)))
-            hint = "check that the ledger's server is running and accepts another connection"
+            hint = "check that the ledger's server is running and can accept another connection"
             raise LedgerError(f"{self.place} cannot be read: {text}; {hint}") from None
 
 

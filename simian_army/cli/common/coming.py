@@ -1,4 +1,4 @@
-"""The upcoming activity in ``simian status``: unfinished game days, scheduled runs and announced faults."""
+"""The upcoming activity that ``simian status`` shows: unfinished game days, scheduled runs and announced faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Shell completion for names. It reads no secret, contacts no server, and offers nothing if the file is invalid."""
+"""Shell completion of names, without reading secrets or contacting servers. An invalid configuration yields none."""
 
 from __future__ import annotations
 

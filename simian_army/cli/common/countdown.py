@@ -1,4 +1,4 @@
-"""Show the remaining wait time and the next step of a command."""
+"""Show how much longer a command will wait, and what it will do next."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Countdown(Struct):
     """Shows a live countdown on a terminal. Without a terminal, it prints plain progress lines with ``say``.
 
     Times are shown in ``zone``. ``_wait`` is what the command is waiting for, and ``_due`` is the monotonic time at
-    which to display that.
+    which that wait should be displayed.
     """
 
     clock: Clock

@@ -43,7 +43,7 @@ WORD_WIDTH = 9
 
 
 def print_run(outcome: Outcome) -> None:
-    """Print what one run did: the injected faults, and which targets were denied or not eligible, and why."""
+    """Print what one run did: the faults it injected, and why other targets were denied or not eligible."""
     run, summary = outcome.run, outcome.summary()
     injected, dry_run = (WOULD_BE, " (dry run, nothing is changed)") if run.dry_run else (str(Phase.INJECTED), "")
     done = f"{len(outcome.taken)} {injected}"

@@ -1,4 +1,4 @@
-"""Show a game day's progress in a terminal. It is read from the ledger, so every terminal shows the same output."""
+"""Show a game day's progress as the ledger records it, so that every terminal shows the same output."""
 
 from __future__ import annotations
 
@@ -47,8 +47,8 @@ class Screen(Struct):
     """Prints a game day's progress and result. With ``as_json``, only the result goes to stdout.
 
     ``reports`` are the files to write the full report to. If printing fails, ``stop`` is set, as it is on Ctrl-C, and
-    the error is raised once all faults are reverted. ``_announced`` holds the steps whose start has been printed, but
-    not yet their result.
+    the error is raised once all faults are reverted. ``_announced`` holds the steps whose start has been printed but
+    whose result has not.
     """
 
     context: Context
@@ -112,7 +112,7 @@ class Screen(Struct):
         was_held_up = day.result in (CUT_SHORT, UNANSWERED, STOPPED) or was_halted
         if left > 1 and was_held_up and not (day.dry_run or day.key):
             self.say(
-                f"`{simian('gameday {} --from {}', day.file, str(left))}` starts a new game day where this one stopped"
+                f"`{simian('gameday {} --from {}', day.file, str(left))}` starts a new game day where this one left off"
             )
         self.say(f"`{simian('report {}', day.id)}` has the details")
         if self.reports:
@@ -147,7 +147,7 @@ class Screen(Struct):
             self.announce(NoteData.of(event).note)
         elif what == WAITS and (waits_for := WaitData.of(event).waits_for) != FOR_TIME:
             awaited = "the halt to be lifted, and then for a command" if waits_for == FOR_RESUME else "a command"
-            self.announce(f"waiting for {awaited} ({data.why}); next is {day.title(data.number)}")
+            self.announce(f"waiting for {awaited} ({data.why}); next step: {day.title(data.number)}")
         elif what == DAY_STARTED and DayStartData.of(event).is_resumed:
             self.announce(f"{event.actor} resumed the game day after an interruption")
 

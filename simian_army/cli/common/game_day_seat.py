@@ -26,7 +26,7 @@ from simian_army.results.model import INTERRUPTED, result
 KEYS: Mapping[str, str] = {PAUSE: "p", GO_ON: "c", SKIP: "s", REPEAT: "r", STOP: "stop"}
 """The text to type for each command. Enter alone continues a game day that is waiting for a person."""
 
-HOW_TO_TYPE = "Type p (pause), c (continue), s (skip), r (repeat) or stop, then Enter"
+HOW_TO_TYPE = "Type p (pause), c (continue), s (skip), r (repeat) or stop, then press Enter"
 
 GONE_AFTER = 2 * RENEW_EVERY + 1
 """Seconds that a game day's lock must stay free before its process counts as dead, allowing time to reacquire it."""
@@ -45,7 +45,7 @@ def has_keyboard() -> bool:
 class Seat(Struct):
     """A terminal session that shows a game day's progress and accepts typed commands.
 
-    ``_prompted`` is the latest pause in the game day for which the available commands have been listed.
+    ``_prompted`` is the most recent pause during which the available commands were listed.
     """
 
     screen: Screen
@@ -98,8 +98,8 @@ class Seat(Struct):
 
     def _report_loss(self, *, is_sure: bool) -> int:
         day = self.follower.day
-        lost = "is gone" if is_sure else "has not reported progress for too long"
-        left = f"the watchdog reverts active faults at their deadline, or `{simian('revert --all')}` does so now"
+        lost = "is gone" if is_sure else "has gone too long without reporting progress"
+        left = f"the watchdog will revert active faults at their deadline; `{simian('revert --all')}` does so now"
         found = result("inconclusive", f"the leader of {day.id}, {day.leader}, {lost}: {left}{how_to_resume(day)}")
         if self.screen.as_json:
             output.dump({"gameday": day.id, "verdict": found.as_json()})

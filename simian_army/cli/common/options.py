@@ -31,7 +31,7 @@ ConfigFiles = Annotated[
         "--config",
         metavar="PATH",
         envvar=CONFIG_VARIABLE,
-        help="The configuration file. For several fleets, repeat the option or name a folder of files.",
+        help="The configuration file. For several fleets, repeat the option or specify a folder of files.",
     ),
 ]
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
@@ -59,7 +59,7 @@ Reason = Annotated[
 
 
 def _expect_name(namespace: str | None) -> str | None:
-    """Reject an empty namespace, such as an unset shell variable, so that it is not taken to mean all namespaces."""
+    """Reject an empty namespace, as from an unset shell variable, so that it is not taken to mean all namespaces."""
     if namespace is not None and not namespace.strip():
         raise UsageError("--namespace is empty: specify a namespace, or omit the option")
     return namespace
@@ -90,7 +90,7 @@ ReportFile = Annotated[
 
 
 def as_paths(value: Path | Sequence[Path] | None) -> Sequence[Path]:
-    """Return the files of a repeatable option. Callers in Python may pass a single path."""
+    """Return the files given to a repeatable option. Callers in Python may pass a single path."""
     return [value] if isinstance(value, Path) else value or ()
 
 
@@ -117,7 +117,7 @@ def moment_of(text: str, clock: Clock) -> datetime:
     """Parse the value of ``--since``: a duration before now, such as ``2h``, or an ISO 8601 time.
 
     Raises:
-        UsageError: the text has neither format.
+        UsageError: the text is in neither format.
     """
     try:
         return clock.now() - parse_duration(text)

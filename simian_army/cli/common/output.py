@@ -67,7 +67,7 @@ _captured: ContextVar[Captured | None] = ContextVar("captured", default=None)
 
 @contextmanager
 def capturing(captured: Captured) -> Iterator[None]:
-    """Collect this thread's output instead of printing it, so that parallel fleets do not interleave."""
+    """Collect this thread's output instead of printing it, so that several fleets' output is not interleaved."""
     token = _captured.set(captured)
     try:
         yield
@@ -179,7 +179,7 @@ def command(text: str, indent: int = 4) -> None:
 
 
 def remedy(text: str, lead: str, indent: int) -> None:
-    """Print a suggested fix after the words in ``lead``. If the fix is a shell command, it gets its own lines."""
+    """Print a suggested fix after the text ``lead``. If the fix is a shell command, it gets its own lines."""
     if explained := EXPLAINED.fullmatch(text):
         lead, text = f"{lead}: {explained[1]}" if lead else explained[1], explained[2]
     if text.split(" ", 1)[0] in SHELL_COMMANDS:
@@ -224,7 +224,7 @@ def _print(line: str, style: str = "", *, err: bool = False) -> None:
 
 
 def _wants_colours() -> bool | None:
-    """Return whether the environment (such as NO_COLOR or FORCE_COLOR) turns colours on or off; None if neither."""
+    """Return True if the environment (such as FORCE_COLOR) turns colours on, False if it turns them off, or None."""
     if os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb":
         return False
     return True if os.environ.get("FORCE_COLOR") else None
@@ -261,7 +261,7 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
 
 
 def grid(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> None:
-    """Print short cells in columns, one line per row however narrow the terminal is, as kubectl does."""
+    """Print short cells in columns, with one line per row even on a narrow terminal, as kubectl does."""
     lines = [heads, *([cell.translate(CONTROL_CHARACTERS) for cell in row] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     first, *rest = (GAP.join(map(str.ljust, cells, widths)).rstrip() for cells in lines)

@@ -32,9 +32,9 @@ from simian_army.results.runs import run_result
 class RequestedRun(Struct):
     """A run that the agent executes for `simian once`, with its state according to the events read so far.
 
-    ``answered`` is True once the agent has injected all faults or refused the request. ``refused`` is the result of a
-    refusal. ``needed_approval`` holds the IDs of the targets whose faults required approval, and ``approval_end`` is
-    when the command stops waiting for approvals.
+    ``answered`` is True once the agent has injected all faults or refused the request. ``refused`` holds the reason and
+    exit code if the agent rejected the request. ``needed_approval`` holds the IDs of the targets whose faults required
+    approval, and ``approval_end`` is when the command stops waiting for approvals.
     """
 
     context: Context
@@ -147,7 +147,7 @@ def _refusal(answer: AuditEvent) -> Result:
 def still_pending_text() -> str:
     """Explain what happens to a fault that is still unapproved when the command stops waiting."""
     return (
-        f"still waiting for approval: the agent (`{simian('run')}`) injects the fault once approved; "
+        f"still waiting for approval: the agent (`{simian('run')}`) will inject the fault once it is approved; "
         f"see `{simian('status')}`"
     )
 
@@ -170,7 +170,7 @@ def print_run_result(
 
 
 def countdown_for(context: Context, options: RunOptions) -> Countdown:
-    """Return the command's countdown display. With ``--json``, it appears only on a terminal."""
+    """Return the command's countdown display. With ``--json``, the countdown appears only on a terminal."""
     return Countdown(context.clock, context.zone, (lambda _text: None) if options.as_json else output.note)
 
 

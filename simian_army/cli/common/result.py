@@ -25,7 +25,7 @@ STILL_WATCHED = timedelta(minutes=1)
 
 
 def print_result(result: Result, before: str = "") -> None:
-    """Print a run's result and its reason, colored by outcome and prefixed with the text ``before``."""
+    """Print a run's result and its reason, coloured by outcome and prefixed with the text ``before``."""
     for note in result.pods:
         say(note)
     word = f"{before}{result.label}"

@@ -64,7 +64,7 @@ def stopped_group_text(attempt: Attempt) -> str:
 
 
 def print_next_steps(run: str, group: str, indent: int) -> None:
-    """Print the suggested next steps after a workload failed to recover from a fault."""
+    """Print the suggested next steps for a workload that failed to recover from a fault."""
     for step in after_bad_outcome(run, group):
         output.remedy(step.command, step.text, indent)
 

@@ -37,11 +37,10 @@ def headline_of(shown: ShownDay) -> Headline:
     if day.result:
         return result_headline(day.result, day.why, dry_run=day.dry_run)
     if not shown.is_live:
-        return Headline(
-            "inconclusive", "Interrupted", f"Its leader has exited, so no more steps will start{how_to_resume(day)}."
-        )
+        text = f"The process that led this game day has exited, so no more steps will start{how_to_resume(day)}."
+        return Headline("inconclusive", "Interrupted", text)
     if day.stopped:
-        return Headline(WAITING, "Stopping", f"Stopped by {day.stopped.by}. Its faults are being reverted.")
+        return Headline(WAITING, "Stopping", f"Stopped by {day.stopped.by}. The game day's faults are being reverted.")
     running = [step for _, step in sorted(day.steps.items()) if step.is_running]
     if day.wait and day.next_step:
         waiting = _waiting(shown, day.wait)
@@ -78,7 +77,7 @@ def _waiting(shown: ShownDay, wait: Waiting) -> Headline:
     limit = f"Otherwise the game day ends at {shown.time(wait.until)}."
     waited = _timer(shown.now - wait.since), "waited so far"
     if wait.what == FOR_PERSON:
-        text = f"{sentence(wait.why)} Step {coming} starts when a participant continues. {limit}"
+        text = f"{sentence(wait.why)} Step {coming} starts when a participant confirms. {limit}"
         return Headline(WAITING, "Waiting for confirmation", text, *waited)
     how = f"Lift the halt on the Now page, then continue with step {coming}."
     return Headline(WAITING, "Halted", f"{sentence(wait.why)} {how} {limit}", *waited)

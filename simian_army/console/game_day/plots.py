@@ -1,4 +1,4 @@
-"""Plot a game day's probe measurements so far, for the day itself, its steps and their monkeys."""
+"""Plot the measurements taken so far by the probes of a game day, its steps and their monkeys."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ class ShownDay(Value):
     """A snapshot of a game day at the time ``now``.
 
     - ``events``: the game day's own events, including measurements. ``runs``: the events of each step's run, by id.
-    - ``faults``: the faults that each of these runs injected.
+    - ``faults``: the faults injected by each of these runs.
     - ``is_led``: whether the process that leads the game day is running; None if this console cannot check.
     """
 

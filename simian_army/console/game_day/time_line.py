@@ -1,7 +1,7 @@
 """Lay out a game day's steps on one timeline: past steps as recorded in the ledger, and future steps as planned.
 
-The time taken by a recovery or by a person is unpredictable. So planned steps are placed as if recoveries were instant,
-and a wait for a person gets an arbitrary width. The axis shows no times after such a wait.
+Recoveries and manual confirmations take an unpredictable time, so planned steps are placed as if recoveries were
+instant, and a wait for confirmation is drawn with an arbitrary width. The axis shows no times after such a wait.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ def _waits(shown: ShownDay) -> Iterator[Stretch]:
 
 
 def _planned(shown: ShownDay, open_end: float) -> Iterator[Stretch]:
-    """Yield timeline segments for upcoming steps and their waits. A wait for a person takes ``open_end`` seconds."""
+    """Yield segments for upcoming steps and their waits. A wait for confirmation is drawn ``open_end`` seconds long."""
     day = shown.progress
     if not shown.is_live or day.stopped:
         return

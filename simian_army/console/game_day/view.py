@@ -114,8 +114,8 @@ def _about(starter: Starter, shown: ShownDay) -> Mapping[str, object]:
 def _recent_days(context: Context) -> list[ListedDay]:
     """Return the most recent game days and all unfinished ones, newest first.
 
-    The order of the three ledger reads matters: it keeps a day that starts or ends between them from looking
-    interrupted.
+    The order of the three ledger reads matters. In another order, a game day that starts or ends between two reads
+    could appear to have been interrupted.
     """
     ledger = context.ledger
     events = ledger.read({"phase": Phase.GAMEDAY}, newest_first=True)
@@ -130,7 +130,7 @@ def _recent_days(context: Context) -> list[ListedDay]:
 
 
 def _most_urgent(recent: Sequence[ListedDay]) -> str:
-    """Return the id of the newest game day that is running with real faults, or else of the newest game day."""
+    """Return the id of the newest game day that is running with real faults, falling back to the newest of all."""
     running = (each for each in recent if each.is_led is not False and not each.day.dry_run)
     return next((each.day.id for each in (*running, *recent)), "")
 

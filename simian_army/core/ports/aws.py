@@ -61,11 +61,11 @@ class AwsPort(Protocol):
         ...
 
     def start_all(self, targets: Sequence[Target]) -> None:
-        """Start instances of one account and region. After an error, some of them may have been started."""
+        """Start several instances in one account and region. After an error, some of them may have been started."""
         ...
 
     def terminate(self, target: Target) -> None:
-        """Terminate an instance. If it belongs to a group, the group replaces it."""
+        """Terminate an instance. If it belongs to an Auto Scaling Group, the group replaces it."""
         ...
 
     def protected(self, target: Target) -> bool:
@@ -103,17 +103,17 @@ class AwsPort(Protocol):
     def unmark(self, target: Target, mark: Mark, obj: Json | None = None) -> None:
         """Remove any remaining tags of this run's mark. Do nothing if there is no mark or it belongs to another run.
 
-        ``obj`` is a freshly read instance; without it, the target is read first. A mark that this process wrote is
+        ``obj`` is a freshly read instance; if omitted, the target is read first. A mark that this process wrote is
         removed even if AWS does not show it yet.
         """
         ...
 
     def can_schedule_start(self) -> bool:
-        """Return True if the configuration allows scheduling an instance's start in AWS, in case no agent starts it."""
+        """Return True if the configuration lets AWS start an instance on a schedule, as a fallback for the agent."""
         ...
 
     def schedule_start(self, target: Target, mark: Mark) -> None:
-        """Create an AWS schedule that starts the instance shortly after the fault's deadline, which ``mark`` holds."""
+        """Create an AWS schedule that starts the instance shortly after the deadline in the fault's ``mark``."""
         ...
 
     def cancel_start(self, target: Target, mark: Mark) -> bool:

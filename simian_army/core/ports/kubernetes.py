@@ -51,7 +51,7 @@ class KubernetesPort(Protocol):
     def try_patch(self, target: Target, operations: Sequence[Json]) -> None:
         """Check with a server-side dry run that this patch would be accepted.
 
-        The check is silently skipped if we may not patch the object or a webhook does not support dry runs.
+        The check is silently skipped if we lack permission to patch the object or a webhook does not support dry runs.
 
         Raises:
             Refused: the patch would be rejected, for example by a webhook or policy.
@@ -128,8 +128,8 @@ class KubernetesEvictPort(KubernetesBatchPort, Protocol):
     def evict_all(self, pods: Sequence[Target], grace: int | None, ends: datetime) -> Sequence[SimianError | None]:
         """Evict several pods in parallel. For each pod, return None on success, or the error that ``evict`` raises.
 
-        No more requests are sent after ``ends``, when the batch takes too long, when the agent is about to lose its
-        lease, or once a halt or blackout begins. The remaining pods get a ``Refused`` error.
+        Sending stops as soon as ``ends`` has passed, the batch has taken too long, the agent is about to lose its
+        lease, or a halt or blackout begins. The remaining pods get a ``Refused`` error.
         """
         ...
 
@@ -154,7 +154,7 @@ class KubernetesCreatePort(KubernetesNearPort, Protocol):
         ...
 
     def find_by_name(self, kind: str, scope: str, name: str) -> dict[str, Any] | None:
-        """Return the object of that name, whatever its uid; None if there is none."""
+        """Return the object with this name, regardless of its uid; None if there is none."""
         ...
 
 
@@ -233,7 +233,7 @@ class KubernetesResiliencePort(KubernetesCreatePort, KubernetesServicePort, Prot
         ...
 
     def pod_reads(self) -> PodReadPort:
-        """Return the port for a pod's log, Events and changes."""
+        """Return the port for reading a pod's log, Events and changes."""
         ...
 
     def resilience_settings(self) -> ResilienceSettings:
@@ -247,7 +247,10 @@ class KubernetesResiliencePort(KubernetesCreatePort, KubernetesServicePort, Prot
     def missing_permissions(
         self, scope: str, needed: Sequence[Permission], everywhere: Sequence[Permission]
     ) -> Sequence[str]:
-        """Describe each ``needed`` permission that we lack in ``scope``, or cluster-wide if in ``everywhere``."""
+        """Describe each ``needed`` permission that we lack.
+
+        Permissions are checked in ``scope``, except that those also listed in ``everywhere`` are checked cluster-wide.
+        """
         ...
 
 
@@ -275,7 +278,7 @@ class KubernetesExecPort(KubernetesPort, Protocol):
         The exec API identifies the pod by name, not by uid, so read the pod immediately beforehand.
 
         Raises:
-            Refused: the configuration does not allow it, or the command could not be started.
+            Refused: the configuration does not allow running commands, or the command could not be started.
             Unknown: the command did not finish within ``seconds``, or its result is unknown.
         """
         ...
@@ -284,7 +287,7 @@ class KubernetesExecPort(KubernetesPort, Protocol):
 class ObjectEvent(Value):
     """A Kubernetes Event ``about`` an object, which `kubectl describe` shows with that object.
 
-    Events with the same ``name`` are the same Event. ``reason`` is a CamelCase word. ``reporter`` is the fleet.
+    ``name`` uniquely identifies the Event. ``reason`` is a CamelCase word. ``reporter`` names the fleet.
     """
 
     name: str
@@ -347,7 +350,7 @@ class ExtensionService(Value):
 class PolicyViolation(Value):
     """A policy violation from a policy report. If ``name`` is empty, the offending object is unknown.
 
-    ``policy`` includes the tool: ``kyverno/require-probes``. ``result`` is ``fail`` or ``warn``.
+    ``policy`` starts with the tool's name, as in ``kyverno/require-probes``. ``result`` is ``fail`` or ``warn``.
     """
 
     scope: str

@@ -38,7 +38,7 @@ class ToxiproxyPort(Protocol):
     def get(self, target: Target) -> dict[str, Any] | None:
         """Return the proxy as the server's API describes it: ``enabled``, ``listen``, ``upstream``, ``toxics``.
 
-        None if the server has no proxy of that name.
+        None if the server has no proxy with that name.
         """
         ...
 
@@ -91,15 +91,15 @@ PARAMS: Mapping[str, Param] = {
     "bandwidth": _amount("maximum rate per connection", least=1, unit="KB/s"),
     "timeout": _delay("drop all data, and close the connection after this time; 0 keeps it open until the fault ends"),
     "reset": _delay(
-        "reset the connection this long after it carries data. Cannot be combined with a `toxicity` below 1",
+        "reset the connection this long after data arrives. Cannot be combined with a `toxicity` below 1",
         most=1_000,  # toxiproxy cannot remove the toxic while it waits
     ),
     "slow_close": _delay("delay before the connection closes", least=1),
-    "slice_size": _amount("cut the data into packets of about this size", least=1, unit="bytes"),
+    "slice_size": _amount("split the data into packets of about this size", least=1, unit="bytes"),
     "slice_variation": _amount(
-        "random variation of the packet size; must be less than `slice_size`; by default 0", unit="bytes"
+        "random variation of the packet size; must be less than `slice_size`; defaults to 0", unit="bytes"
     ),
-    "slice_delay": _delay("delay between these packets; by default 0"),
+    "slice_delay": _delay("delay between the split packets; defaults to 0"),
     "data_limit": _amount("close the connection after this much data", unit="bytes"),
     "stream": Param(
         str,
@@ -155,7 +155,7 @@ def toxic_warnings(fault: Fault) -> Iterator[str]:
     if fault.params.get("timeout") is not None and _is_share(fault):
         yield (
             "when `timeout` ends, toxiproxy closes all connections, not only the affected ones; to stall only a "
-            "fraction, use `latency: 60000`"
+            "fraction of them, use `latency: 60000`"
         )
 
 
@@ -173,7 +173,7 @@ def toxics_from_params(fault: Fault) -> tuple[Json, ...]:
     params = {name: given.get(name, param.default) for name, param in PARAMS.items()}
     details = [name for name in ("slice_variation", "slice_delay") if params[name] is not None]
     if details and params["slice_size"] is None:
-        raise Refused(f"{details[0]} has no effect without slice_size; add it, in bytes")
+        raise Refused(f"{details[0]} has no effect without slice_size; set slice_size to a number of bytes")
     if (params["slice_variation"] or 0) >= (params["slice_size"] or 1):  # it may crash toxiproxy
         raise Refused(f"slice_variation is {params['slice_variation']}, but must be less than slice_size")
     toxics = tuple(
@@ -182,12 +182,12 @@ def toxics_from_params(fault: Fault) -> tuple[Json, ...]:
         for direction in (STREAMS if params["stream"] == BOTH else (params["stream"],))
     )
     if not toxics:
-        raise Refused("latency and jitter are 0; at least one of them must be above 0")
+        raise Refused("latency and jitter are 0; at least one of them must be greater than 0")
     return toxics
 
 
 def amounts_from_params(fault: Fault) -> dict[str, int]:
-    """Return a fault's numeric parameters that have a unit, including latency and jitter if it adds a delay."""
+    """Return a fault's numeric parameters that have a unit, including latency and jitter if the fault adds a delay."""
     delay = next((attributes for kind, attributes in _types(fault) if kind == "latency"), {})
     given = {name: value for name, value in _given(fault).items() if PARAMS[name].unit}
     return {**delay, **given}
@@ -217,7 +217,7 @@ _TOLERANCE = 1e-6  # the server stores toxicity as a 32-bit float
 
 
 def validated(toxic: Json) -> dict[str, Any]:
-    """Return the toxic with `type`, `stream`, `toxicity` and all `attributes`, using the server's defaults.
+    """Return the toxic with `type`, `stream`, `toxicity` and all `attributes`, filling in the server's defaults.
 
     Raises:
         Refused: a value is invalid, even if the server would accept it; the message says what is allowed.
@@ -265,7 +265,7 @@ def _attributes(kind: str, attributes: object) -> dict[str, int]:
     for name, value in attributes.items():
         _value(name, value, known[name])
     if kind == "slicer" and attributes.get("average_size", 0) <= attributes.get("size_variation", 0):
-        raise Refused("average_size must be above size_variation, or the toxiproxy server crashes")
+        raise Refused("average_size must be greater than size_variation, or the toxiproxy server crashes")
     return {name: attributes.get(name, 0) for name in known}
 
 

@@ -1,6 +1,6 @@
 """Parse AWS requests and serialise responses using botocore's service models.
 
-A response that violates the model raises an error here, so it cannot make a test pass.
+A response that violates the model raises an error here, so no test can pass by relying on such a response.
 """
 
 from __future__ import annotations

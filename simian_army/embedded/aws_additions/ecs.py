@@ -26,16 +26,16 @@ _ZONES = "abc"
 
 
 class Ecs(Addition):
-    """Simulates ECS: each service runs its desired number of tasks in three zones, registered in its target groups.
+    """Simulates ECS: each service runs its desired number of tasks in three zones and adds them to its target groups.
 
     Accounts are not distinguished. Tests may read and change these attributes:
 
-    - ``tasks``: in DescribeTasks format, by ARN.
+    - ``tasks``: the tasks in DescribeTasks format, keyed by ARN.
     - ``changed``: fields of a service that moto does not store, such as ``deployments``, by service name.
     - ``protected``, ``unhealthy``: the ARNs of tasks with scale-in protection, and of those that fail their load
       balancer's health check.
-    - ``is_paused``: tasks change state only when ``step`` is called, instead of immediately.
-    - ``has_old_arns``: new tasks get an ARN that names no cluster.
+    - ``is_paused``: if True, tasks change state only when ``step`` is called, instead of immediately.
+    - ``has_old_arns``: if True, new tasks get an ARN that names no cluster.
     """
 
     service: ClassVar[str] = "ecs"

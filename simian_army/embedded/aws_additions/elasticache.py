@@ -1,4 +1,4 @@
-"""ElastiCache test failovers and replication group nodes. moto provides the groups and their tags."""
+"""Simulate ElastiCache's TestFailover and the nodes of replication groups. moto provides the groups and their tags."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class ElastiCache(Failovers):
         return request.usual_answer()
 
     def test_failover(self, request: AwsRequest) -> Body:
-        """Begin a failover, with the events that AWS documents."""
+        """Begin a failover, and emit the events that the AWS documentation describes."""
         name, shard_id = request.params["ReplicationGroupId"], request.params["NodeGroupId"]
         group = self._checked(name)
         shard = next((each for each in group["NodeGroups"] if each["NodeGroupId"] == shard_id), None)

@@ -10,9 +10,9 @@ from simian_army.embedded.aws_additions.base import Addition, AwsRequest, Body
 
 
 class Failovers(Addition):
-    """Base class for services whose failovers advance one step each time events are read, unless ``is_paused``.
+    """Base class for services whose failovers advance one step whenever events are read, unless ``is_paused`` is set.
 
-    - ``fields``: by object name, the fields that override moto's description.
+    - ``fields``: the fields that override moto's description, keyed by object name.
     - ``failovers``: the database or cache name of each accepted failover.
     """
 

@@ -19,7 +19,7 @@ class Fis(Addition):
 
     - ``experiments``: all experiments, by id. ``lever``: the status of the safety lever.
     - ``choices``: the ARNs that each target resolves to, by target name. The default is its ``resourceArns``.
-    - ``is_slow``: transient states advance only when a test calls ``advance``; otherwise before each read.
+    - ``is_slow``: if True, transient states advance only when a test calls ``advance``, not before each read.
     """
 
     service: ClassVar[str] = "fis"
@@ -85,7 +85,7 @@ class Fis(Addition):
         return {"experiment": experiment}
 
     def list_experiments(self, request: AwsRequest) -> Body:
-        """List the experiments of the region, or of one template."""
+        """List the experiments in the region, or only those started from one template."""
         wanted = request.params.get("experimentTemplateId")
         found = [each for each in self.experiments.values() if each["arn"].split(":")[3] == request.region]
         listed = [each for each in found if wanted in (None, each["experimentTemplateId"])]

@@ -89,7 +89,7 @@ class ZonalShifts(Addition):
         }
 
     def list_zonal_shifts(self, request: AwsRequest) -> Body:
-        """Return a page of the shifts in the region of the request."""
+        """Return one page of the shifts in the request's region."""
         self.active()
         params = request.params
         found = [

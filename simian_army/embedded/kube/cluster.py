@@ -42,7 +42,7 @@ Json = dict[str, Any]
 
 
 class WriteOptions(Value):
-    """Write options: ``uid`` and ``version`` are preconditions, ``dry`` is a dry run, and ``grace`` is in seconds."""
+    """Write options. ``uid`` and ``version`` are preconditions, ``dry`` means dry run, and ``grace`` is in seconds."""
 
     dry: bool = False
     uid: str = ""
@@ -84,10 +84,10 @@ class Cluster:
         return found
 
     def create(self, resource: Resource, namespace: str, obj: Json, options: WriteOptions = DEFAULT) -> Json:
-        """Store a new object. Any status that it comes with is dropped, unless the object is a node.
+        """Store a new object. Its status is dropped, unless the object is a node.
 
         Raises:
-            ApiError: 403, 404 (the namespace), 409 (the name is taken), 422.
+            ApiError: 403, 404 (the namespace does not exist), 409 (the name is taken), 422.
         """
         if resource.status and resource.id != "nodes":
             obj = {key: value for key, value in obj.items() if key != "status"}
@@ -96,7 +96,7 @@ class Cluster:
     def create_with_status(
         self, resource: Resource, namespace: str, obj: Json, options: WriteOptions = DEFAULT
     ) -> Json:
-        """Store a new object as ``create`` does, but keep the status that it comes with."""
+        """Store a new object as ``create`` does, but keep its status."""
         with self.lock:
             new = self._with_metadata(resource, namespace, obj)
             key = Key(resource.id, namespace, name_of(new))
@@ -185,7 +185,7 @@ class Cluster:
 
     @staticmethod
     def _lingers(resource: Resource, obj: Json) -> bool:
-        """Return True if an object being deleted remains until its controller removes it."""
+        """Return True if deleting this object leaves it terminating until its controller removes it."""
         if resource == NAMESPACE:
             return bool(spec_of(obj).get("finalizers"))
         return resource == POD and bool(meta(obj).get("deletionGracePeriodSeconds"))

@@ -35,7 +35,7 @@ def evict(cluster: Cluster, key: Key, options: WriteOptions) -> None:
     """Delete the pod if its PodDisruptionBudget allows it.
 
     Raises:
-        ApiError: 404, 409 (a precondition), 429 (the budget does not allow it), 500 (more than one budget).
+        ApiError: 404, 409 (a precondition failed), 429 (the budget does not allow it), 500 (more than one budget).
     """
     with cluster.lock:
         pod = cluster.get(POD, key.namespace, key.name)

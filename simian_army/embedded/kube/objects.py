@@ -1,6 +1,6 @@
 """Helpers that read and modify the embedded Kubernetes objects, which are plain JSON dictionaries.
 
-A change returns a copy, so stored objects can be used without copying them.
+Helpers that modify an object return a copy, so callers can use stored objects without copying them first.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ def stamp(now: datetime) -> str:
 
 
 def suffix(random: Random, length: int = 5) -> str:
-    """Return a random suffix for a generated name. It has no vowels, so it forms no words."""
+    """Return a random suffix for a generated name. It has no vowels, so it cannot spell a word."""
     return "".join(random.choices(ALPHABET, k=length))
 
 

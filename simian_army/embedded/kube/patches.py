@@ -11,7 +11,7 @@ Json = dict[str, Any]
 
 
 def merge(target: Any, patch: Any) -> Any:
-    """Return ``target`` with a merge patch applied: null removes, objects are merged, other values replace."""
+    """Return ``target`` with a merge patch applied: null deletes a key, objects merge, and other values overwrite."""
     if not isinstance(patch, dict):
         return patch
     base = dict(target) if isinstance(target, dict) else {}
@@ -27,7 +27,7 @@ def json_patch(target: Json, operations: list[Json]) -> Json:
     """Return ``target`` with all operations of a JSON patch applied, in order.
 
     Raises:
-        ApiError: 422, an operation does not apply, or a ``test`` fails.
+        ApiError: 422 if an operation cannot be applied or a ``test`` fails.
     """
     document: Any = copied(target)
     for operation in operations:

@@ -41,7 +41,7 @@ def _parse_token(text: str) -> tuple[int, RowKey]:
         space, _, name = content["start"].partition("/")
         return int(content["rv"]), (space, name)
     except (binascii.Error, ValueError, KeyError, TypeError, AttributeError) as error:
-        raise bad_request("invalid continue token: it is not one of this server's") from error
+        raise bad_request("invalid continue token: it was not issued by this server") from error
 
 
 def _start_of(query: Query) -> tuple[int, RowKey]:
@@ -53,7 +53,7 @@ def _start_of(query: Query) -> tuple[int, RowKey]:
             raise bad_request("specifying resource version is not allowed when using continue")
         return _parse_token(query["continue"])
     if match not in ("", "Exact", "NotOlderThan") or (match and not version) or (match == "Exact" and version == "0"):
-        raise _invalid_options("resourceVersionMatch must be Exact or NotOlderThan, beside a resourceVersion")
+        raise _invalid_options("resourceVersionMatch must be Exact or NotOlderThan, and requires a resourceVersion")
     exact = version_asked(query) if match == "Exact" else 0
     return exact, ("", "")
 
@@ -119,7 +119,7 @@ def listing(cluster: Cluster, route: Route, query: Query, wanted: str) -> Json:
     """Return the response to a list request.
 
     Raises:
-        ApiError: as ``page``; 406.
+        ApiError: any error that ``page`` raises, or 406 if the format does not apply to lists.
     """
     items, head = page(cluster, route, query)
     return listed(cluster, items, wanted, route.resource, head)

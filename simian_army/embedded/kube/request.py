@@ -149,7 +149,7 @@ def is_dry(query: Mapping[str, str], body: Json | None = None) -> bool:
 
 
 def deletion(query: Mapping[str, str], body: Json) -> WriteOptions:
-    """Return the options of a deletion, from the query or else from the DeleteOptions in the body.
+    """Return a delete request's options, from the query or else from the DeleteOptions in the body.
 
     Raises:
         ApiError: 400 or 422, the options are invalid.

@@ -18,11 +18,12 @@ class Resource:
     """An API resource type, such as pods or deployments.
 
     - ``short``: its short names, such as ``po``.
-    - ``status``, ``generation``: whether its objects have a status, and a generation that grows with their spec.
-    - ``scale``: the paths of the replicas in spec and status, and of the selector; None if there is no scale
+    - ``status``, ``generation``: whether its objects have a status, and whether they have a generation, which increases
+      when the spec changes.
+    - ``scale``: the paths of the desired replicas, the current replicas and the selector; None if there is no scale
       subresource.
     - ``custom``: whether a CustomResourceDefinition defines it.
-    - ``fields``: the fields by which a field selector can select, besides name and namespace.
+    - ``fields``: the fields that a field selector can use, besides name and namespace.
     """
 
     group: str
@@ -157,7 +158,7 @@ class Catalogue:
         return next((r for r in self._by_path.values() if kind in (r.kind, r.plural, r.id)), None)
 
     def learn(self, change: StoreEvent) -> None:
-        """Update the resources after a change of a CustomResourceDefinition."""
+        """Update the resources after a CustomResourceDefinition changes."""
         if change.key.resource != CRD.id:
             return
         for resource in defined(change.old or {}):

@@ -19,7 +19,7 @@ _ESCAPED = re.compile(r"\\([\\,=])")
 
 
 def compile_query(query: str) -> LabelMatcher:
-    """Return a function that matches labels against a ``labelSelector`` of a request.
+    """Return a function that matches labels against a request's ``labelSelector``.
 
     An empty selector matches everything.
 
@@ -47,7 +47,7 @@ def compile_selector(selector: Json | None) -> LabelMatcher:
 
 
 def compile_field_query(resource: Resource, query: str) -> Match:
-    """Return a function that matches objects against a ``fieldSelector`` of a request.
+    """Return a function that matches objects against a request's ``fieldSelector``.
 
     Raises:
         ApiError: 400, the selector is invalid, or uses a field that this kind does not support.

@@ -28,10 +28,10 @@ from simian_army.embedded.kube.watch import watch
 Json = dict[str, Any]
 RANDOM_SEED = 20261123  # the same seed generates the same names and uids
 NEED_CONTAINERS = {
-    "log": "they log nothing",
-    "exec": "no command can run in them",
+    "log": "there are no logs",
+    "exec": "commands cannot run in a pod",
     "attach": "there is nothing to attach to",
-    "portforward": "nothing listens in a pod",
+    "portforward": "there is no port to forward to",
 }
 
 
@@ -197,7 +197,7 @@ def _handler(server: KubeServer) -> type[BaseHTTPRequestHandler]:
             super().finish()
 
         def date_time_string(self, timestamp: float | None = None) -> str:
-            """Return the Date header, by the server's clock."""
+            """Return the Date header, using the server's clock."""
             del timestamp
             return format_datetime(server.cluster.clock.now(), usegmt=True)
 

@@ -1,4 +1,4 @@
-"""Write objects of the embedded Kubernetes as the tables that ``kubectl get`` prints."""
+"""Format the embedded Kubernetes API server's objects as the tables that ``kubectl get`` prints."""
 
 from __future__ import annotations
 

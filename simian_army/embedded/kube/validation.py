@@ -1,4 +1,4 @@
-"""Validate objects before the embedded Kubernetes stores them."""
+"""Validate objects before the embedded API server stores them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def check(resource: Resource, obj: Json) -> None:
     """Validate an object before it is stored.
 
     Raises:
-        ApiError: 422, with the field that is wrong.
+        ApiError: 422, naming the invalid field.
     """
     name = name_of(obj)
     if len(name) > 253 or not NAME.fullmatch(name):

@@ -1,4 +1,4 @@
-"""Handle watches in the embedded Kubernetes: stream the changes after a resource version until the timeout."""
+"""Handle watches in the embedded API server: stream every change since a resource version, until the timeout."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def watch(
         ApiError: 400, the query is invalid; 410, the version is too old.
     """
     if route.name or query.get("sendInitialEvents"):
-        raise bad_request("the embedded API server can watch only collections, without sendInitialEvents")
+        raise bad_request("the embedded API server watches only collections, and does not support sendInitialEvents")
     match = selects(route.resource, query.get("labelSelector", ""), query.get("fieldSelector", ""))
     seconds = float(number(query, "timeoutSeconds") or DEFAULT_TIMEOUT)
     form = PARTIAL if wanted == PARTIAL_LIST else wanted

@@ -1,4 +1,4 @@
-"""Handle writes in the embedded Kubernetes: create, update, patch, delete, deletecollection, evict and scale."""
+"""Handle writes in the embedded API server: create, update, patch, delete, deletecollection, evict and scale."""
 
 from __future__ import annotations
 
@@ -170,7 +170,7 @@ def evicted(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json
 
 
 def review(request: Request, resource: Resource) -> tuple[int, Json]:
-    """Handle a review of the caller's own permissions. This server allows everything.
+    """Handle a request in which the caller checks its own permissions. This server allows everything.
 
     Raises:
         ApiError: 400, 415.

@@ -70,7 +70,7 @@ _BACKLOG = 128
 
 
 class Listener:
-    """A TCP listener that replaces asyncio's server, which loses connections that arrive while it is closing."""
+    """A TCP listener, used because asyncio's own server loses connections that arrive while it is closing."""
 
     def __init__(self, serve: Serve) -> None:
         self._serve = serve

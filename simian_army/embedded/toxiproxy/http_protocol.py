@@ -45,7 +45,7 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, answ
 
 
 def cleaned(path: str) -> str:
-    """Return the path without empty and dot segments. Servers redirect to this form."""
+    """Return the canonical path, to which requests are redirected: one with no empty, ``.`` or ``..`` segments."""
     plain = posixpath.normpath("/" + path.lstrip("/"))
     return plain if plain == "/" or not path.endswith("/") else f"{plain}/"
 

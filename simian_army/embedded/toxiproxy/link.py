@@ -19,7 +19,7 @@ _MS = 1000
 
 @dataclass(slots=True)
 class _Chunk:
-    """The data from one read. ``since`` is the event loop time from which its next delay counts."""
+    """The data from one read. Its next delay is measured from ``since``, a time on the event loop's clock."""
 
     data: bytes
     since: float
@@ -63,7 +63,7 @@ class ToxicPipe:
                 self._start_timeout(toxic)
 
     def remove(self, toxic: Toxic) -> None:
-        """Remove a toxic. Removing a ``timeout`` toxic closes the connection, because it may have dropped data."""
+        """Remove a toxic. Removing a ``timeout`` toxic closes the connection, because data may have been lost."""
         if toxic in self._toxics:
             self._forget(toxic)
         if toxic.type == "timeout":

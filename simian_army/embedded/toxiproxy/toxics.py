@@ -27,7 +27,7 @@ ATTRIBUTES: Mapping[str, tuple[str, ...]] = {
 class Toxic:
     """A toxic on a proxy.
 
-    ``over`` is set when it is removed or changed, which releases any data that it is delaying.
+    The event ``over`` is set when the toxic is removed or changed. This releases any data that the toxic is delaying.
     """
 
     name: str
@@ -54,10 +54,10 @@ class Toxic:
 
 
 def toxic_of(value: Any) -> Toxic:
-    """Return the toxic that a request describes. Attributes that its type does not have are ignored.
+    """Return the toxic that a request describes. Attributes that do not apply to the toxic's type are ignored.
 
     Raises:
-        ApiError: a field is wrong.
+        ApiError: a field is invalid.
     """
     fields = object_of(value, "a toxic")
     kind, stream, name = text(fields, "type"), text(fields, "stream", "downstream"), text(fields, "name")

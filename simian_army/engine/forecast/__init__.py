@@ -1,1 +1,1 @@
-"""Forecasts: simulate runs through the engine's steps up to the injection, without changing anything."""
+"""Forecasts: simulate runs by performing the engine's steps that precede the injection, without changing anything."""

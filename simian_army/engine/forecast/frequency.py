@@ -1,4 +1,4 @@
-"""Estimate how often each group gets a fault: in the planned period, and on average over possible seeds."""
+"""Estimate how often each group gets a fault: in the planned period, and on average over all random seeds."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ class FrequencyEstimate(Struct):
     """Aggregates the forecasts of many runs.
 
     Each run picks its targets at random, so the estimate divides a fault's probability evenly among all eligible
-    targets. It divides it among the groups instead if the monkey selects one target from each group, and weights them
-    if the monkey sets a rate for each group. A group gets no share if it has no planned fault and a guard denies it
-    permanently.
+    targets. If the monkey selects one target from each group, the probability is divided among the groups instead. If
+    the monkey sets a rate for each group, the groups are weighted by those rates. A group gets no share if it has no
+    planned fault and is permanently denied by a guard.
     """
 
     temporary: frozenset[str] = frozenset()

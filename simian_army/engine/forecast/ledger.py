@@ -1,4 +1,4 @@
-"""A simulated ledger for a future time, which assumes that every fault until then passes."""
+"""Simulate the ledger at a future time, assuming that every fault injected before then passes."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class SimulatedLedger(Struct):
         return next((attempt.run for attempt in attempts if attempt.target == target and attempt.open), "")
 
     def advance(self, now: datetime) -> None:
-        """Advance the simulated time. Faults that end by then are reverted, and pass once their groups recover."""
+        """Advance the simulation to ``now``. Expired faults are reverted, and pass once their groups recover."""
         self.now = now
         for fault in self._open:
             if fault.attempt.open and now > fault.ends:
@@ -125,7 +125,7 @@ class SimulatedLedger(Struct):
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
         """Return the INTENDED event of each fault without an outcome.
 
-        Unlike ``Ledger.without_outcome``, this omits the events that ended the faults.
+        Unlike ``Ledger.without_outcome``, this pairs each event with None instead of the event that ended the fault.
         """
         begun = [_event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open]
         return [*((event, None) for event in begun), *self._stuck()]

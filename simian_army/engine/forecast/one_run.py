@@ -31,9 +31,9 @@ class Forecast:
     - ``faults``: the faults that would be injected. ``refused``: those that would be denied.
     - ``due``: the groups that have priority because they have gone too long without a fault.
     - ``exposure``: the limit that the monkey's stages set.
-    - ``rates``: each group's average number of faults in such a run; None if all targets share them evenly.
-    - ``exact``: no earlier run causes one of the targets to be replaced.
-    - ``reports_only``: the monkey is read-only.
+    - ``rates``: each group's average number of faults per run; None if faults are spread evenly over all targets.
+    - ``exact``: True unless an earlier run would cause one of the targets to be replaced.
+    - ``reports_only``: True if the monkey is read-only.
     """
 
     run: Run
@@ -58,7 +58,7 @@ class Forecast:
 
 
 class ScreenedCandidates(NamedTuple):
-    """The targets that are eligible at a given time, and all targets from the same search."""
+    """The targets that are eligible at a given time, together with all targets that the search found."""
 
     candidates: Candidates
     neighbours: Neighbours

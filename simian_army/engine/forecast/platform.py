@@ -23,8 +23,8 @@ Answer = TypeVar("Answer")
 class CachedPlatform(Struct):
     """Wraps ``platform`` and caches its responses. At most ``most`` targets are read in full.
 
-    ``affected`` has the ids of targets with an active fault, by group. They count as ready, since the fault will be
-    over.
+    ``affected`` maps each group to the ids of its targets with an active fault. These targets count as ready, because
+    their faults will have ended by the time of the simulated run.
     """
 
     platform: Platform
@@ -78,7 +78,7 @@ class CachedPlatform(Struct):
         floors_after = tuple(
             replace(floor, room=None if floor.room is None else floor.room + len(back)) for floor in health.floors
         )
-        detail = f"{health.detail}, and {len(back)} more with an active fault will recover"
+        detail = f"{health.detail}, and {len(back)} more will recover when their faults end"
         return replace(health, whole=len(up) >= health.wanted, ready=len(up), detail=detail, floors=floors_after, up=up)
 
     def identity(self, target: Target) -> Identity:
@@ -97,7 +97,8 @@ class CachedPlatform(Struct):
 class PreparedFault(Value):
     """Wraps a fault ``kind`` so that each target is prepared only once.
 
-    ``held`` are the targets with an active fault, whose state after that fault cannot be read yet.
+    ``held`` are the ids of the targets with an active fault. They are not prepared, because their state after the
+    fault is not known yet.
     """
 
     kind: FaultKind

@@ -41,7 +41,8 @@ class PaceCheck(Value):
             return Verdict(GUARD, allowed=False, reason=pace or "no pace is set", fix=CORRECT_LABELS)
         turn = self.pacing.turn(replace(self.run, at=scene.now))
         reason = self.pacing.reason_to_skip(turn, selection_group_of(scene.fault.target), pace)
-        least = f", with a minimum gap of {pace.least} such days" if pace.least else ""
+        unit = "working day" if pace.working else "day"
+        least = f", with a minimum gap of {pace.least} {unit}{'s' if pace.least > 1 else ''}" if pace.least else ""
         allowed = f"selected at random, {pace}{least}; a manual run is always possible"
         return Verdict(GUARD, not reason, reason or allowed)
 
@@ -49,7 +50,7 @@ class PaceCheck(Value):
 class EmptyModeCheck(Value):
     """Deny faults while the monkey's `mode` selects nothing, such as 10 % of 6 pods.
 
-    A manual run at ``now`` may still name a target.
+    A manual run at the time ``now`` is still allowed, because it can name its target.
     """
 
     name: ClassVar[str] = "mode"
@@ -59,15 +60,15 @@ class EmptyModeCheck(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny future scheduled runs, but allow a manual run now."""
         by_hand = scene.now <= self.now
-        suffix = "; a manual run with --target is always possible" if by_hand else ": a percentage rounds down"
+        suffix = "; a manual run with --target is always possible" if by_hand else ": percentages are rounded down"
         return Verdict(self.name, by_hand, f"the monkey's mode selects 0 of {self.eligible}{suffix}")
 
 
 class DryRunCheck(Value):
     """Deny faults in a dry run.
 
-    ``monkey`` is set if only that monkey is in a dry run, and empty if the whole fleet is. ``also`` describes another
-    setting that real faults need.
+    ``monkey`` is the name of the monkey that is in dry-run mode, or empty if the whole fleet is. ``also`` describes
+    any other setting that must be changed before real faults can be injected.
     """
 
     name: ClassVar[str] = DRY_RUN
@@ -110,9 +111,9 @@ HIGHEST = 1 - 2**-20
 
 
 class _ConstantRandom(Random):
-    """A generator that repeats one number, used to find the fewest and the most targets that a mode selects.
+    """A generator that repeats one number, used to find the minimum and maximum number of targets a mode selects.
 
-    After ten numbers it becomes random, so that a monkey that draws until it gets a different number terminates.
+    After ten draws it returns random numbers, so that a monkey that retries until the number changes cannot hang.
     """
 
     def __init__(self, number: float) -> None:

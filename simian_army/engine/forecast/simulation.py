@@ -90,16 +90,14 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            return Verdict(
-                self.name, allowed=True, reason="not checked: too many targets are selected to read them all"
-            )
+            return Verdict(self.name, allowed=True, reason="not checked: there are too many selected targets to read")
         if not self.once:
             return self.guard(scene)
         return cached_platform.once((self.name, scene.entry, target.id), lambda: self.guard(scene))
 
 
 class CachedHalts(Struct):
-    """A snapshot of the current halts, each read once."""
+    """A snapshot of the current halts. Each halt is read only once."""
 
     halts: HaltSwitch
     _states: dict[tuple[str, Collection[str]], HaltState] = field(default_factory=dict)

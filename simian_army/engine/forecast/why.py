@@ -58,8 +58,8 @@ class MonkeyAnswer(Value):
     - ``entry``: the monkey's name. ``use``: its type. ``fault``: the fault kind.
     - ``target``: None if the monkey's selectors do not match the target.
     - ``findings``: the findings of a read-only monkey, which has no fault and no verdicts.
-    - ``later``: the monkey's next runs, assuming that only the time changes.
-    - ``approval``: the monkey's faults need approval.
+    - ``later``: the monkey's next runs, assuming that nothing but the time changes.
+    - ``approval``: True if the monkey's faults need approval.
     - ``warnings``: the warnings to show before the fault is allowed.
     """
 
@@ -83,7 +83,7 @@ class MonkeyAnswer(Value):
 class PlaceAnswer(Value):
     """The result of checking whether one monkey could inject faults into the targets in a namespace.
 
-    - ``found``: the number of its targets there, in ``groups`` groups.
+    - ``found``: the number of the monkey's targets in the namespace. ``groups``: the number of groups that they form.
     - ``spared``: the number of ineligible targets, by denying guard and reason.
     - ``answers``: the detailed results for the first few groups.
     """
@@ -99,7 +99,8 @@ class PlaceAnswer(Value):
 class UpcomingFires(Value):
     """When each monkey runs next.
 
-    ``after_rollouts`` names the monkeys that run after rollouts, on at least one target of the workload.
+    ``after_rollouts`` names the monkeys that are triggered by rollouts. Such a run always selects at least one of the
+    workload's targets.
     """
 
     upcoming: Callable[[str, datetime], Iterator[datetime]]
@@ -258,7 +259,8 @@ class WhyReport:
 class Advice(Value):
     """When a target can next get a fault, or what must change first.
 
-    ``at`` is the time of the next run that would allow it. If that is None, ``changes`` lists the fixes in order.
+    ``at`` is the time of the next run in which the fault would be allowed. If ``at`` is None, ``changes``
+    lists the fixes in order.
     """
 
     at: datetime | None
@@ -277,7 +279,7 @@ def advice(answer: MonkeyAnswer, commands: CommandBuilder) -> Advice:
 
 
 def why_report(context: EngineContext, monkeys: Monkeys) -> WhyReport:
-    """Return a report that explains individual targets, now and in the next runs.
+    """Return a report that explains whether individual targets could get a fault, now and in the next runs.
 
     Raises:
         PlatformError: the targets could not be listed.
@@ -286,7 +288,7 @@ def why_report(context: EngineContext, monkeys: Monkeys) -> WhyReport:
 
 
 def _prepare(context: EngineContext, fault: Fault) -> tuple[list[Verdict], Sequence[str]]:
-    """Return a denial if the fault does not apply to this target, or else its warnings. Changes nothing."""
+    """Return a denial if the fault does not apply to this target, or else the fault's warnings. Changes nothing."""
     kind = context.kinds[fault.kind]
     try:
         prepared = replace(fault, undo=kind.prepare(fault))

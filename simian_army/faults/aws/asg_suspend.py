@@ -113,7 +113,7 @@ class AsgSuspend(Value):
             self.port.unmark(fault.target, mark)
             steps.append("mark removed")
             return None
-        detail = f"{', '.join(steps)} (verified)" if steps else "nothing to undo: no suspension or mark from this run"
+        detail = f"{', '.join(steps)} (verified)" if steps else "nothing to undo: this run left no suspension or mark"
         return Evidence(holds=True, detail=detail, facts={"suspended": suspended})
 
 

@@ -25,7 +25,8 @@ _NODE_TAG_PREFIXES = ("kubernetes.io/cluster/", "eks:", "aws:eks:", "karpenter.s
 class MomentaryFault(Value):
     """A one-time fault that affects only its target. AWS repairs the damage, so nothing is marked or reverted.
 
-    A subclass implements ``prepare``, ``inject`` and ``observe`` of ``FaultKind`` (``simian_army/core/protocols.py``).
+    Subclasses implement the ``FaultKind`` methods ``prepare``, ``inject`` and ``observe`` (see
+    ``simian_army/core/protocols.py``).
     """
 
     port: AwsPort
@@ -53,7 +54,8 @@ def node_refusal(obj: Json) -> str:
     tag = next((key for key in sorted(obj["Tags"]) if key.startswith(_NODE_TAG_PREFIXES)), "")
     if not tag:
         return ""
-    return f"a Kubernetes node (tag {tag}), whose pods' opt-in cannot be checked: use node-drain or zone-outage instead"
+    advice = "use node-drain or zone-outage instead"
+    return f"a Kubernetes node (tag {tag}), which may run pods that have not opted in: {advice}"
 
 
 def expect_free(port: AwsPort, fault: Fault) -> dict[str, Any]:
@@ -104,7 +106,7 @@ def or_undo(change: Callable[[], None], undo: Callable[[], object], what: str) -
     ``what`` is the name of that mark or schedule in error messages.
 
     Raises:
-        Refused, Gone, Forbidden: nothing was changed, and nothing is left.
+        Refused, Gone, Forbidden: nothing was changed, and the mark or schedule has been removed.
         PlatformError, Unknown: the effect is unknown, or the mark or schedule may still exist.
     """
     try:

@@ -159,7 +159,7 @@ class InstanceStop(Value):
     def revert_all(self, held: Sequence[tuple[Fault, Mark]]) -> list[Evidence]:
         """Revert many faults, reading and starting their instances in batches.
 
-        Each mark needs its own request, because its value differs for each instance.
+        Marks are still removed one request at a time, because each instance's mark has a different value.
         """
         reverts, deadline = [_Revert(fault, mark) for fault, mark in held], self.clock.monotonic() + _MOST_SECONDS
         failure: Evidence | None = None
@@ -205,7 +205,7 @@ class InstanceStop(Value):
     def _start_all(self, reverts: Sequence[_Revert], instances: Mapping[str, Json]) -> Start:
         """Start all instances with one request, and return a fallback function for starting a single instance.
 
-        Each revert calls that function. It does nothing unless AWS rejected the batch request.
+        Each revert calls the fallback, which does nothing unless AWS rejected the batch request.
         """
         found = [(revert, instances.get(revert.fault.target.id)) for revert in reverts]
         to_start = [revert.fault.target for revert, obj in found if obj and self._must_start(revert, obj)]
@@ -301,7 +301,7 @@ class InstanceStop(Value):
                 start(revert.fault.target)  # does nothing to a running instance
                 self._started.add(revert.mark.mac)
             except Refused as refusal:  # the instance is stopping, and the read was stale
-                return _under_way([*steps, f"reported as running, but cannot be started yet: {refusal}"])
+                return _under_way([*steps, f"listed as running, but AWS rejected the start request: {refusal}"])
         self._unschedule(revert)
         if self.port.has_mark(obj, revert.mark):
             self.port.unmark(revert.fault.target, revert.mark, obj)
@@ -309,7 +309,8 @@ class InstanceStop(Value):
             return None
         self._started.discard(revert.mark.mac)
         done = ", ".join(step for step in steps if step != _NO_SCHEDULE)
-        detail = f"{done} (verified)" if done else "nothing to undo: the instance is running without this run's mark"
+        unchanged = "nothing to undo: the instance is running and does not have this run's mark"
+        detail = f"{done} (verified)" if done else unchanged
         return Evidence(holds=True, detail=detail, facts={"state": "running"})
 
     def _unschedule(self, revert: _Revert) -> None:

@@ -13,7 +13,8 @@ from simian_army.faults.aws.common import READ_PERMISSIONS, MomentaryFault, node
 class InstanceTerminate(MomentaryFault):
     """Terminate an EC2 instance. Its Auto Scaling group starts a new one.
 
-    - An instance outside a group is lost, so it needs `safety.allow_irreversible: [instance-terminate]`.
+    - An instance outside a group is not replaced, so terminating it requires
+      `safety.allow_irreversible: [instance-terminate]`.
     - Denied for instances with termination protection, and for Kubernetes nodes.
     """
 

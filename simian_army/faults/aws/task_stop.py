@@ -56,7 +56,7 @@ class TaskStop(MomentaryFault):
                 facts["failedDeployment"]
             ),
             f"its service is being deployed ({facts['deploying']}): wait for it to finish": facts["deploying"],
-            "stopping the service's only task would cause an outage: raise its desired count": facts["desired"] < 2,
+            "stopping the service's only task would cause an outage: raise the desired count": facts["desired"] < 2,
         }
         return next((reason for reason, applies in refusals.items() if applies), "")
 

@@ -30,7 +30,7 @@ class ConfigFault(KeyFault):
     """Change one key of a ConfigMap.
 
     - A mounted file changes within about a minute. An environment variable changes only when a pod starts.
-    - If the value is a file, [edits of its other lines](../guides/recovery.md#edits-during-a-fault) survive the revert.
+    - If the value is a file, [edits to its other lines](../guides/recovery.md#edits-during-a-fault) survive the revert.
     - Denied for an immutable ConfigMap, or if the old and new values do not fit in the fault's mark (8 KiB).
     - Pods that read the ConfigMap through the API cannot be detected, so their opt-in is not checked.
     - The old value is stored in the ledger permanently. Use `secret-fault` for sensitive values.
@@ -49,7 +49,7 @@ class ConfigFault(KeyFault):
         "value": VALUE,
     }
     undo = {
-        "part": "the field that has the key: `data` or `binaryData`",
+        "part": "the field that contains the key: `data` or `binaryData`",
         "key": "the key that the fault changes",
         "before": "the key's original value",
         "after": "the value that the fault sets; null if the fault removes the key",

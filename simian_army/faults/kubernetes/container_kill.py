@@ -24,11 +24,11 @@ _SENT_EXIT_CODES = frozenset({0, 137, 143, None})
 
 
 class ContainerKill(MomentaryFault):
-    """Send SIGTERM to the first process of a container. Its node restarts the container.
+    """Send SIGTERM to a container's main process. The kubelet restarts the container.
 
     - Takes effect when the container restarts, within its grace period plus 15 s.
     - A process that ignores SIGTERM is not affected, and SIGKILL does not work from inside a container.
-    - Denied for a container without `/bin/sh` or `restartPolicy: Always`, or with a shared process namespace.
+    - Denied unless the container has `/bin/sh`, `restartPolicy: Always` and its own process namespace.
     - Needs `platforms.kubernetes.exec: true`.
     """
 
@@ -59,7 +59,7 @@ class ContainerKill(MomentaryFault):
         container = find_container(self.port, fault)
         if container.pod_spec.get("shareProcessNamespace") or container.pod_spec.get("hostPID"):
             raise Refused(
-                f"{fault.target}: its containers share a process namespace, so {container.name} is not process 1"
+                f"{fault.target}: its containers share a process namespace, so {container.name} does not run as PID 1"
             )
         expect_restarted(fault, container.pod_spec, container.spec)
         grace = container.pod_spec.get("terminationGracePeriodSeconds")

@@ -37,7 +37,7 @@ class DnsFault(SettingFault):
     revert_permissions = allow("get,patch", "services")
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod of the namespace, since each may call the Service."""
+        """Every pod in the namespace, since any of them may call the Service."""
         return Selector(kind="pod", scopes=(fault.target.scope,))
 
     @staticmethod

@@ -1,4 +1,4 @@
-"""The ``cpu-hog`` and ``memory-hog`` faults: exhaust the target's node with a self-terminating pod."""
+"""The ``cpu-hog`` and ``memory-hog`` faults: use up CPU or memory on the target's node with a self-terminating pod."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ SHELL_MEMORY = 32
 class Hog(Value):
     """The hog pod's shell script and resource limits, which are also its requests.
 
-    ``is_full`` is a shell command that succeeds once the resource is exhausted. It is empty if starting the script is
-    enough.
+    ``is_full`` is a shell command that succeeds once the resource is exhausted. It is empty if the script exhausts the
+    resource as soon as it starts.
     """
 
     script: str
@@ -51,8 +51,8 @@ class HogFault(KubernetesFault):
     )
     params = {"image": Param(str, "image with sh, dd and sleep", default="busybox:1.37")}
     undo = {
-        "struck": "the target that the fault's mark is signed for",
-        "bearers": "the pod that the fault creates, as kind/namespace/name; it has the mark",
+        "struck": "the target named in the signature of the fault's mark",
+        "bearers": "the pod that the fault creates, as kind/namespace/name; this pod carries the fault's mark",
     }
     permissions = allow("get,list,create,delete", "pods")
     revert_permissions = allow("get,delete", "pods")
@@ -130,10 +130,10 @@ class CpuHog(HogFault):
 class MemoryHog(HogFault):
     """Consume memory on the target's node, from a separate pod.
 
-    - Takes effect once all memory is written. The pod's memory request equals its limit, so it does not start on a node
-      with too little unreserved memory.
-    - The pod requests 0.1 cores per GiB, up to one core. Allocations that take over 15 s (about 30 GiB) count as no
-      effect.
+    - Takes effect once that pod has filled its memory. Its memory request equals its limit, so it does not start on a
+      node with too little unreserved memory.
+    - The pod requests 0.1 cores per GiB, up to one core. If filling the memory takes more than 15 s (enough for about
+      30 GiB), the fault is reported as having no effect.
     - Pods that use more memory than they requested may be evicted, so the guards count the target as unavailable.
     """
 

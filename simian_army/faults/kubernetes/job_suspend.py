@@ -29,7 +29,7 @@ class JobSuspend(FieldFault):
     """Suspend a Job: its pods end, and no new ones start.
 
     - Takes effect once the Job has no active pod.
-    - A resumed Job repeats its unfinished work, and `activeDeadlineSeconds` starts again.
+    - A resumed Job repeats its unfinished work, and its `activeDeadlineSeconds` timer is reset.
     """
 
     name = "job-suspend"
@@ -48,7 +48,7 @@ class JobSuspend(FieldFault):
         read_params(fault, self.params)
         job = read_unmarked(self.port, fault)
         if value_at(job, _SUSPEND) is True:
-            raise Refused(f"{fault.target} is already suspended, and the revert must not resume it")
+            raise Refused(f"{fault.target} is already suspended, so the revert would wrongly resume it")
         conditions = _conditions(job)
         if not _FINISHED.isdisjoint(conditions):
             raise Refused(f"{fault.target} has ended ({', '.join(conditions)}): there is nothing to suspend")

@@ -26,7 +26,7 @@ from simian_army.faults.kubernetes.common.reverts import restore
 
 
 class NodeCordon(KubernetesFault):
-    """Cordon a node: it takes no new pods.
+    """Cordon a node, so that no new pods are scheduled on it.
 
     - Denied for a node that is already cordoned.
     """
@@ -36,7 +36,7 @@ class NodeCordon(KubernetesFault):
     target_kind = "node"
     unavailable = NOBODY
     restores = ("spec.unschedulable", "metadata.annotations")
-    undo = {"unschedulable": "whether the node was cordoned before; always false", **UNDO_ANNOTATIONS}
+    undo = {"unschedulable": "whether the node was already cordoned; always false", **UNDO_ANNOTATIONS}
     permissions = (*allow("get,list,patch", "nodes"), *allow("list", "pods"))
     revert_permissions = allow("get,list,patch", "nodes")
     cluster_permissions = allow("list", "pods")
@@ -69,11 +69,11 @@ class NodeCordon(KubernetesFault):
         return restore(self.port, fault, mark, lambda node: uncordon_patch(node, fault.undo or mark.undo))
 
     def revert_all(self, held: Sequence[tuple[Fault, Mark]]) -> list[Evidence]:
-        """Revert many faults with few requests; returns the evidence for each, in order."""
+        """Revert many faults with few requests, and return the evidence for each, in order."""
         return uncordon_nodes(self.port, [(fault.target, mark, fault.undo or mark.undo) for fault, mark in held])
 
     def _read_uncordoned(self, fault: Fault) -> dict[str, Any]:
         node = read_target(self.port, fault)
         if is_cordoned(node):
-            raise Refused(f"{fault.target}: already cordoned, so reverting the fault would undo that cordon")
+            raise Refused(f"{fault.target}: already cordoned, so reverting the fault would remove the existing cordon")
         return node

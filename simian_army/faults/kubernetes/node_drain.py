@@ -18,9 +18,9 @@ from simian_army.faults.kubernetes.node_cordon import NodeCordon
 
 
 class NodeDrain(NodeCordon):
-    """Cordon a node and evict its pods. Their controllers create new ones on other nodes.
+    """Cordon a node and evict its pods. Their controllers create replacements on other nodes.
 
-    - Takes effect once one pod has left, or there was none to evict.
+    - Takes effect once the first pod has left the node, or if there is no pod to evict.
     - Each pod is evicted once. The drain skips pods protected by a PodDisruptionBudget; DaemonSet, static, completed
       and unowned pods; Simian Army's own pods; and pods created or changed since the guards ran.
     """

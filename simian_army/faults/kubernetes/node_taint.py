@@ -39,7 +39,7 @@ class NodeTaint(KubernetesFault):
 
     - `NoExecute` ignores PodDisruptionBudgets and also evicts DaemonSet pods. It takes effect once all pods that do not
       tolerate the taint have left, and is denied if one of them has no controller.
-    - The taint is removed only if it is unchanged.
+    - The revert removes the taint only if it is unchanged.
     """
 
     port: KubernetesEvictPort
@@ -51,10 +51,10 @@ class NodeTaint(KubernetesFault):
     restores = ("spec.taints", "metadata.annotations")
     params = {
         "key": Param(str, "key of the taint. Keys that Kubernetes sets itself are refused", default=TAINT_KEY),
-        "value": Param(str, "value of the taint; by default empty", default=""),
+        "value": Param(str, "value of the taint; empty by default", default=""),
         "effect": Param(
             str,
-            "`NoSchedule` keeps new pods off; `NoExecute` also evicts pods that do not tolerate the taint",
+            "`NoSchedule` keeps new pods off the node; `NoExecute` also evicts pods that do not tolerate the taint",
             default="NoSchedule",
             choices=("NoSchedule", "PreferNoSchedule", "NoExecute"),
         ),
@@ -65,7 +65,7 @@ class NodeTaint(KubernetesFault):
     cluster_permissions = allow("list", "pods")
 
     def unavailable_for(self, fault: Fault) -> str:
-        """With `NoExecute`, the pods that do not tolerate the taint; else nothing."""
+        """With `NoExecute`, the pods that do not tolerate the taint; otherwise nothing."""
         return (
             NOBODY if fault.params.get("effect", "NoSchedule") in ("NoSchedule", "PreferNoSchedule") else BLAST_RADIUS
         )
@@ -88,7 +88,7 @@ class NodeTaint(KubernetesFault):
         without_controller = (pod for pod in fault.others if not pod.group and not pod.facts.get("mirror"))
         lost = next((pod for pod in without_controller if self.affects_daemonset_pod(fault, pod)), None)
         if lost is not None:
-            raise Refused(f"{fault.target}: NoExecute would remove {lost} permanently, because it has no controller")
+            raise Refused(f"{fault.target}: NoExecute would remove {lost} permanently: the pod has no controller")
         return {"taint": taint, "annotations": annotations_to_add(node)}
 
     def inject(self, fault: Fault, mark: Mark) -> None:
@@ -135,7 +135,7 @@ class NodeTaint(KubernetesFault):
         node = read_target(self.port, fault)
         key, effect = taint["key"], taint["effect"]
         if (key, effect) in [(present.get("key"), present.get("effect")) for present in _taints(node)]:
-            raise Refused(f"{fault.target} already has the taint {key}:{effect}, and the revert must not remove it")
+            raise Refused(f"{fault.target} already has the taint {key}:{effect}, which the revert would remove")
         return node
 
     def _observe_pods(self, fault: Fault, taint: Json) -> Evidence:
@@ -180,7 +180,7 @@ def _remove_taint(node: Json, undo: Json) -> UndoPatch:
 
 
 def _index(node: Json, taint: Json) -> int | None:
-    """Return the position of our taint on a node, None if it is not there. The server may have added ``timeAdded``."""
+    """Return the position of our taint on a node, or None if absent. Any ``timeAdded`` set by the server is ignored."""
     taints = [{key: value for key, value in present.items() if key != "timeAdded"} for present in _taints(node)]
     return taints.index(dict(taint)) if dict(taint) in taints else None
 

@@ -27,8 +27,8 @@ class PodFailure(KubernetesFault):
 
     - Takes effect once every container is waiting for its image or has restarted. Containers that ignore SIGTERM get
       their grace period, up to 75 s.
-    - Denied without `restartPolicy: Always`, because the containers would not restart.
-    - The restart count stays higher afterwards.
+    - Denied unless the pod has `restartPolicy: Always`, because otherwise the containers would not restart.
+    - The revert does not reset the containers' restart counts.
     """
 
     name = "pod-failure"

@@ -21,7 +21,7 @@ _ANNOTATION = ("spec", "template", "metadata", "annotations", RESTARTED)
 class RolloutRestart(MomentaryFault):
     """Restart a Deployment, StatefulSet or DaemonSet: all its pods are replaced, as its rollout strategy allows.
 
-    - Takes effect once its controller has seen the new template.
+    - Takes effect once the workload's controller has observed the new pod template.
     - Denied if no pod would be replaced: the workload has no pods, is paused, uses `OnDelete`, or has a `partition`
       that excludes all pods.
     """
@@ -86,7 +86,7 @@ class RolloutRestart(MomentaryFault):
         generation = value_at(workload, ("metadata", "generation"))
         observed = value_at(workload, ("status", "observedGeneration"))
         started = isinstance(generation, int) and isinstance(observed, int) and observed >= generation
-        detail = "its rollout has started" if started else "its controller has not observed the new template yet"
+        detail = "its rollout has started" if started else "its controller has not observed the new pod template yet"
         return Evidence(started, detail, under_way=not started)
 
     def _read_restartable(self, fault: Fault) -> dict[str, Any]:

@@ -15,7 +15,7 @@ _MAX_RESULTS = 100
 class RunCommand(MomentaryFault):
     """Run a custom command in a container, once.
 
-    - Takes effect if the command exits with 0. Otherwise the result is unknown.
+    - Takes effect if the command exits with code 0. Otherwise the result is unknown.
     - Needs `safety.allow_irreversible: [exec]` and `platforms.kubernetes.exec: true`.
     - The output is discarded.
     """
@@ -25,9 +25,7 @@ class RunCommand(MomentaryFault):
     target_kind = "pod"
     afterwards = "Simian Army cannot know what the command changed"
     params = {
-        "argv": Param(
-            list[str], "the command and its arguments; runs without a shell", required=True, example=["sync"]
-        ),
+        "argv": Param(list[str], "the command and its arguments; no shell is used", required=True, example=["sync"]),
         "container": CONTAINER,
         "seconds": Param(
             int,
@@ -75,5 +73,5 @@ class RunCommand(MomentaryFault):
     def observe(self, fault: Fault) -> Evidence:
         result = self._results.get(fault.target.id)
         if result is None:
-            return Evidence(holds=False, detail="only the process that ran the command knows how it ended")
+            return Evidence(holds=False, detail="only the process that ran the command knows its result")
         return Evidence(result.code == 0, f"the command was run: {result.detail}")

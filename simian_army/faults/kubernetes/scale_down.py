@@ -30,9 +30,9 @@ _REPLICAS = ("spec", "replicas")
 class ScaleDown(FieldFault):
     """Scale a Deployment or StatefulSet down.
 
-    - Takes effect once the excess pods are gone; for a StatefulSet, once the first is gone.
-    - Denied if an autoscaler would scale the workload back up. With `to: 0`, a HorizontalPodAutoscaler is inactive, but
-      KEDA is not.
+    - Takes effect once the excess pods are gone; for a StatefulSet, once the first of them is gone.
+    - Denied if an autoscaler would scale the workload back up. Scaling to zero (`to: 0`) disables a
+      HorizontalPodAutoscaler, but not KEDA.
     - Denied for a StatefulSet that deletes volume claims on scale-down.
     """
 
@@ -153,9 +153,9 @@ class ScaleDown(FieldFault):
                 fix = "pause KEDA first, with the annotation autoscaling.keda.sh/paused on its ScaledObject"
                 raise Refused(f"{fault.target}: KEDA (HPA {name}) would scale up from 0 automatically; {fix}")
             if 0 < new_replicas < minimum:
-                problem = f"{new_replicas} should remain, but HPA {name} would immediately scale back up to {minimum}"
+                problem = f"the fault keeps {new_replicas}, but HPA {name} would immediately scale back up to {minimum}"
                 raise Refused(
-                    f"{fault.target}: {problem}; leave {minimum} or more, or scale to 0, which turns the HPA off"
+                    f"{fault.target}: {problem}; keep at least {minimum}, or scale to 0, which turns the HPA off"
                 )
 
 

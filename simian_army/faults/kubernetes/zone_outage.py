@@ -33,7 +33,7 @@ ZONE_LABEL = "topology.kubernetes.io/zone"
 class ZoneOutage(KubernetesFault):
     """Cordon all nodes of one zone and evict their pods, as `node-drain` does. The target is any node of the zone.
 
-    - Takes effect once all nodes are cordoned and one pod has left.
+    - Takes effect once all nodes are cordoned and the first pod has left its node.
     - Denied for a zone with more than `max_percent` of all nodes.
     - A zone is protected if it contains the agent's node, or a node with `simian-army/opt-out`.
     - A node that joins the zone later is not cordoned.
@@ -50,7 +50,7 @@ class ZoneOutage(KubernetesFault):
     params = {
         "max_percent": Param(
             int,
-            "maximum share of the cluster's nodes that may be in the zone",
+            "maximum percentage of the cluster's nodes that may be in the zone",
             default=34,
             least=1,
             most=100,
@@ -61,8 +61,8 @@ class ZoneOutage(KubernetesFault):
     undo = {
         **NodeDrain.undo,
         "zone": "the name of the zone",
-        "struck": "the target that the fault's mark is signed for",
-        "bearers": "the UIDs of all nodes that the fault cordons; each has the mark",
+        "struck": "the target named in the signature of the fault's mark",
+        "bearers": "the UIDs of all nodes that the fault cordons; each carries the fault's mark",
         "annotated": "for each autoscaler annotation, the positions in `bearers` of the nodes that already had it",
     }
     permissions = NodeDrain.permissions
@@ -76,7 +76,7 @@ class ZoneOutage(KubernetesFault):
         return "cordoned already" if fault.target.facts.get("unschedulable") is True else ""
 
     def blast_radius(self, fault: Fault) -> Sequence[Selector] | None:
-        """The other nodes of the zone, and every pod on one of its nodes.
+        """The other nodes of the zone, and every pod on any node in the zone.
 
         After ``prepare``, only the nodes to be cordoned count, because a node that joins the zone later is not
         affected.
@@ -108,7 +108,7 @@ class ZoneOutage(KubernetesFault):
         nodes = self._nodes_of_zone(mark.undo["zone"])
         target = nodes.get(fault.target.id)
         if target is None or is_cordoned(target):
-            raise Refused(f"{fault.target} is gone, has left the zone, or was cordoned since it was checked")
+            raise Refused(f"{fault.target} is gone, has left the zone, or has been cordoned since it was checked")
         # the target first: only its response shows whether anything was changed
         self.port.patch(fault.target, cordon_patch(self.port, target, mark))
         others = [nodes[uid] for uid in mark.undo[MARKED_OBJECTS] if uid != fault.target.id and uid in nodes]
@@ -152,7 +152,7 @@ class ZoneOutage(KubernetesFault):
         return Evidence(holds=True, detail=f"{len(nodes)} nodes: {details}{gone}")
 
     def _nodes_of_zone(self, zone: str) -> Mapping[str, dict[str, Any]]:
-        """Return the nodes of a zone by uid."""
+        """Return the nodes of a zone, keyed by UID."""
         return self.port.listed("node", f"{ZONE_LABEL}={zone}")
 
     def _expect_small_zone(self, fault: Fault, zone: str, size: int, limit: int) -> None:

@@ -30,8 +30,8 @@ class ProxyLatency(Value):
 
     - Also affects connections that are already open, but not the TCP handshake. The effect applies once in each
       direction.
-    - Ending a `timeout` closes all connections through the proxy, because their data was lost.
-    - `reset` resets new connections. Those that were open before end normally.
+    - Reverting a `timeout` closes all connections through the proxy, because their data was lost.
+    - `reset` resets new connections. Connections that were already open end normally.
     - Denied for a disabled proxy.
     """
 
@@ -45,7 +45,7 @@ class ProxyLatency(Value):
     restores: ClassVar[tuple[str, ...]] = ("toxics", "enabled")
     without_agent: ClassVar[str] = "the fault remains until toxiproxy restarts, an agent starts, or you revert it"
     params: ClassVar[Params] = PARAMS
-    undo: ClassVar[Mapping[str, str]] = {"toxics": "the names of the proxy's existing toxics"}
+    undo: ClassVar[Mapping[str, str]] = {"toxics": "the names of the toxics that the proxy had before the fault"}
     permissions: ClassVar[tuple[tuple[str, ...], ...]] = ()
 
     @staticmethod

@@ -1,1 +1,1 @@
-"""Game days as Kubernetes objects. `controller.py` decides when one runs, and `status.py` builds its status."""
+"""Game days as Kubernetes objects. `controller.py` decides when they run, and `status.py` builds their status."""

@@ -54,11 +54,13 @@ class ObjectLimits(Value):
 class Controller(Struct):
     """Reconciles GameDay objects in rounds. ``read_spec`` returns an object's spec or its validation error.
 
-    - ``_queue``: the objects from the last listing that are not processed yet. ``_counts``: objects per namespace.
-    - ``_unended``: by namespace, the id of the latest game day, until it is known to have ended. No earlier game day
-      can still be open.
-    - ``_answers``: by uid, the response to a command, until it has been written to the status.
-    - ``_troubles``, ``_earlier_troubles``: problems logged since and before the last listing, so each is logged once.
+    - ``_queue``: the objects from the last listing that have not been processed yet.
+    - ``_counts``: the number of objects in each namespace.
+    - ``_unended``: the ID of each namespace's latest game day, kept until that day is known to have ended. No earlier
+      game day can still be open.
+    - ``_answers``: the response to each object's command, by UID, kept until it has been written to the status.
+    - ``_troubles``, ``_earlier_troubles``: the problems logged since the last listing, and those logged before it.
+      They ensure that each problem is logged only once.
     """
 
     objects: GameDayObjects
@@ -98,7 +100,7 @@ class Controller(Struct):
             day.stop.set()
 
     def finish(self) -> None:
-        """Wait briefly for the game days to end, and write their status. The next leader cleans up any that do not."""
+        """Wait briefly for the game days to end, and write their status. The next leader cleans up the rest."""
         self.stop_days()
         wait([day.ended for day in list(self.days.running.values())], LAST_WORDS)
         if self._turn.acquire(timeout=1.0):
@@ -209,7 +211,7 @@ class Controller(Struct):
             self._known = {uid: known for uid, known in self._known.items() if uid in turns}
 
     def _is_ours(self, obj: GameDayObject) -> bool:
-        """Return True if the spec names this fleet, or names none and no other fleet has written the status."""
+        """Return True if the spec names this fleet, or if it names no fleet and no other fleet wrote the status."""
         return (obj.spec.get("fleet") or obj.status.get("fleet") or self.context.fleet) == self.context.fleet
 
     def _look_at(self, obj: GameDayObject, *, may_start: bool = True) -> None:
@@ -248,7 +250,7 @@ class Controller(Struct):
             self._known[obj.uid] = known
         if known.spec:
             most = self.limits.per_namespace
-            too_many = f"This namespace has more than {most} GameDay objects, so none can start. Delete some."
+            too_many = f"This namespace has more than {most} GameDay objects, so none can start. Delete some of them."
             known.problem = too_many if self._counts[obj.namespace] > most else ""
         monkeys = self.days.monkeys
         known.advance(now, lambda times: next(upcoming(times, now, monkeys.zone, f"{monkeys.seed}/{obj.uid}"), None))

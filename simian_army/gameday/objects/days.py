@@ -37,7 +37,7 @@ from simian_army.platforms.kubernetes.game_days import GameDayObject
 from simian_army.scheduler.monkeys import Monkeys
 
 HALTED = "Faults are halted in this namespace or fleet."
-ASK_THE_FLEET = "The agent could not start the game day. The fleet's administrators can find the reason in its ledger."
+ASK_THE_FLEET = "The agent could not start the game day. The fleet's administrators can find the reason in the ledger."
 
 
 class DueDay(Value):
@@ -61,7 +61,7 @@ class ObjectDayLeader(Protocol):
 
 
 class RunningDay(Struct):
-    """An object's running game day. ``id`` is empty until it has started. The timestamps are monotonic."""
+    """A game day running for a GameDay object. ``id`` is empty until the day starts. Timestamps are monotonic."""
 
     obj: GameDayObject
     since: float
@@ -98,7 +98,7 @@ class Days(Struct):
         day.ended = in_background(lambda: self._run(plan, day, spec, due))
 
     def stop(self, day: RunningDay, why: str) -> None:
-        """Stop a game day and revert its faults, even if the reason cannot be recorded."""
+        """Stop a game day and revert its faults, even if the reason (``why``) cannot be recorded."""
         if day.id and not day.stop.is_set():
             with suppress(SimianError):
                 give_order(self.log, self.locks, day.id, OrderRequest(STOP, reason=why, code=Code.BY_OBJECT))
@@ -135,10 +135,10 @@ class Days(Struct):
 
 
 def entry_in(monkeys: Monkeys, namespace: str, step: Step) -> ConfiguredMonkey:
-    """Return a step's monkey, confined to a namespace. The engine denies faults that reach outside it.
+    """Return a step's monkey, confined to a namespace. The engine denies faults that affect anything outside it.
 
     Raises:
-        UsageError: as for ``entry_for_step``.
+        UsageError: see ``entry_for_step``.
     """
     entry = entry_for_step(monkeys, step)
     selectors = [each for each in entry.selectors if matches_patterns(namespace, each.scopes)]

@@ -1,8 +1,8 @@
 """Describe a step's result for the tenants of one namespace.
 
 The reasons in the ledger are meant for the fleet's operators, and may name workloads in other namespaces, servers,
-queries and people. So ledger text is reused only if it is known to concern this namespace alone. The report has the
-full details.
+queries and people. Ledger text is therefore reused only if it is known to concern this namespace alone. The report has
+the full details.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ ABOUT_THE_TARGET = frozenset(
 DENIALS: Mapping[str, str] = {
     "blackout": "a blackout is active",
     "halt": "faults are halted in this namespace or fleet",
-    "probes": "one of the fleet's or the monkey's probes is failing",
+    "probes": "a probe configured for the fleet or the monkey is failing",
     "protected": "the namespace is protected",
-    "recovery": "an earlier run failed on this workload and has not been analysed",
+    "recovery": "an earlier run failed on this workload, and that failure has not been analysed",
     "select": "the monkey does not select the target",
     "segment": "the target is not in the monkey's segment",
     "stuck": "an earlier fault could not be reverted",
@@ -63,7 +63,7 @@ STATES: Mapping[str, str] = {
     "given up": "the agent that ran the game day has stopped",
     REFUSED: "the steady state did not hold beforehand, so nothing was injected",
     SKIPPED: "it was skipped",
-    HALTED: "a halt interrupted it",
+    HALTED: "it was interrupted by a halt",
     ONLY_DRY: "its monkeys are in dry-run mode, so nothing was changed",
     UNANSWERED: "the game day was not continued in time",
 }
@@ -74,7 +74,7 @@ def step_message(state: str, run: RunRecord) -> str:
     faults = join_first([f"{fault.kind} on {fault.name}" for fault in run.injected], NAMED)
     denied = join_first(list(dict.fromkeys(_denials(run))), NAMED, "; ")
     if is_dry_step(state, run):
-        text = f"Dry run: {join_first(run.would_be_injected, NAMED)} would get the fault, and nothing was changed"
+        text = f"Dry run: {join_first(run.would_be_injected, NAMED)} would get the fault; nothing was changed"
     elif faults and state == CUT_SHORT and was_stopped_on_purpose(run):
         text = f"{faults}: stopped by a halt or a revert; {SEE_WHO}"
     elif faults:
@@ -97,7 +97,7 @@ def is_dry_step(state: str, run: RunRecord) -> bool:
 
 
 def state_message(state: str) -> str:
-    """Describe a step's or game day's state; empty if it has none."""
+    """Describe a step's or game day's state; empty if there is no state."""
     return STATES.get(state, f"it ended as {state}; {SEE_REPORT}") if state else ""
 
 

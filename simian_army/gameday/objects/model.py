@@ -56,11 +56,11 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
 
     observed_generation: Annotated[int, Meta(description="The generation that this status describes.")] = -1
     fleet: Annotated[str, Meta(description="The fleet that manages this object.")] = ""
-    phase: Annotated[Phase | None, Meta(description="The current phase. Waiting needs a user's command.")] = None
+    phase: Annotated[Phase | None, Meta(description="The phase. Waiting means that a command is needed.")] = None
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""
     dry_run: Annotated[bool, Meta(description="Whether this is a dry run, which changes nothing.")] = False
     result: Annotated[str, Meta(description="passed, failed, inconclusive or not tested.")] = ""
-    day: Annotated[str, Meta(description="The ID of the latest game day in the ledger.")] = ""
+    day: Annotated[str, Meta(description="The ledger ID of this object's latest game day.")] = ""
     step: Annotated[str, Meta(description="The latest step and the total number of steps.")] = ""
     steps: Annotated[tuple[StepStatus, ...], Meta(description="The state of each step.")] = ()
     start_time: Annotated[str, Meta(description="When the game day started.")] = ""

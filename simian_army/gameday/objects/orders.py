@@ -21,7 +21,7 @@ from simian_army.platforms.kubernetes.game_days import ORDER, GameDayObject
 START, FROM = "start", "from-"
 """The commands that start a game day: at the step named in the spec, or at another one, as in ``from-2``."""
 
-NOT_NOW = "Ignored: this command does not apply now. See status.commands for those that do."
+NOT_NOW = "Ignored: this command does not apply now. See status.commands for the available commands."
 
 
 class StartOrder(Value):
@@ -35,7 +35,7 @@ class StartOrder(Value):
         return cls(sha256(f"{obj.uid}/{obj.generation}/{last_start}".encode()).hexdigest()[:10])
 
     def first_step(self, obj: GameDayObject, usual: int, count: int) -> int:
-        """Return the step at which the object's annotation starts a game day; 0 if it is not a valid start command.
+        """Return the first step requested by the object's annotation; 0 if the annotation is not a valid start command.
 
         ``usual`` is the spec's first step, and ``count`` is the number of steps.
         """
@@ -46,14 +46,14 @@ class StartOrder(Value):
     def commands(self, obj: GameDayObject, unfinished: int) -> dict[str, str]:
         """Return the kubectl commands that start a game day.
 
-        One starts it normally. If ``unfinished`` is not 0, another starts it from that step.
+        One command starts at the spec's first step. If ``unfinished`` is not 0, a second one starts at that step.
         """
         words = [START, *([f"{FROM}{unfinished}"] if unfinished else [])]
         return {word: _command(obj, f"{word}/{self.token}") for word in words}
 
 
 def day_commands(obj: GameDayObject, day: GameDayProgress) -> dict[str, str]:
-    """Return a kubectl command line for each command that a running game day currently accepts."""
+    """Return the kubectl invocation for each command that a running game day currently accepts."""
     return {offer.order: _command(obj, f"{offer.order}/{day.id}.{day.turn}") for offer in offers(day)}
 
 

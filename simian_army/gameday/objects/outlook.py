@@ -1,4 +1,4 @@
-"""Decide the next action for a GameDay object that is not running: nothing, wait for its schedule, or start."""
+"""Decide the next action for a GameDay object that is not running: do nothing, wait for its schedule, or start."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ BY_ORDER = "Use the start command in status.commands to run the game day"
 class Known(Struct):
     """State cached between rounds for one generation of an object.
 
-    - ``spec``, or the ``problem`` that makes it invalid.
+    - ``spec``: the parsed spec. ``problem``: the reason that the object is invalid, if any.
     - ``next_time``: the next scheduled time. ``missed``: the latest scheduled time skipped since the last start.
     - ``settled``: the inputs for which the status was last found to be up to date.
     """
@@ -70,7 +70,7 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
         is_over = past.result and "schedule" not in obj.spec
         return Outlook(past if is_over else Status(phase="Invalid", message=known.problem, result=NOT_TESTED))
     if is_held_back(obj):
-        how = f"No game day starts while the stop command is set. Remove it with `{release_command(obj)}`."
+        how = f"No game day starts while the stop command is set. Remove the command with `{release_command(obj)}`."
         return Outlook(replace(past, phase="Suspended", message=f"{past.message} {how}".strip()))
     order = StartOrder.after(obj, last.occasion if last else before.day)
     if first := order.first_step(obj, spec.first, len(spec.steps)):

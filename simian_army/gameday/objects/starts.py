@@ -1,4 +1,4 @@
-"""Track the game days that GameDay objects have started. The ledger stores each start, and deduplicates by key."""
+"""Track the game days that GameDay objects have started. The ledger stores each start once, by key."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def key_of(obj: GameDayObject, occasion: str) -> str:
 
 
 class Starts(Struct):
-    """The latest start of each object, and the recent ones of each namespace, as of the last ``read``."""
+    """The latest start of each GameDay object, and the recent starts in each namespace, as of the last ``read``."""
 
     ledger: Ledger
     event_factory: EventFactory

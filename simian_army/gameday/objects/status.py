@@ -48,7 +48,7 @@ DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
 def status_in(obj: GameDayObject) -> Status:
     """Parse the object's status for its current generation.
 
-    Anyone may have written the status, so it can block a start but never cause one.
+    Anyone could have written the status, so it can block a start but never cause one.
     """
     try:
         status = convert(obj.status, Status)
@@ -99,7 +99,7 @@ def with_conditions(status: Status, before: Status, spec: Json, now: datetime) -
     """Return the status with its conditions. A condition that is unchanged from ``before`` keeps its transition time.
 
     ``Reconciling`` and ``Stalled`` follow the kstatus convention, which Flux uses, and are present only while true.
-    Like a CronJob, a scheduled or suspended object never holds up a sync, unless it is invalid.
+    Like a CronJob, a scheduled or suspended object never blocks a GitOps sync, unless the object is invalid.
     """
     phase, is_invalid = str(status.phase), status.phase == "Invalid"
     runs_once = not (spec.get("schedule") or spec.get("suspend"))
@@ -156,10 +156,10 @@ def _progress(day: GameDayProgress, steps: tuple[StepStatus, ...]) -> tuple[Phas
     if wait and wait.what == FOR_PERSON:
         return (
             "Waiting",
-            f"Step {coming} is waiting for the go-on command in status.commands until {timestamp(wait.until)}.",
+            f"Step {coming} is waiting until {timestamp(wait.until)} for the go-on command (see status.commands).",
         )
     if wait:
-        return "Waiting", f"Faults are halted. After the halt, step {coming} will wait for the go-on command."
+        return "Waiting", f"Faults are halted. When the halt ends, step {coming} will wait for the go-on command."
     if day.current and day.step(day.current).is_running:
         return "Running", f"Step {day.current} is running. {steps[day.current - 1].message}"
     return "Running", f"Step {coming} is next." if coming else "The last step has finished."

@@ -1,1 +1,1 @@
-"""Accumulate regressions from release to release, so that many small ones fail a comparison as one large one would."""
+"""Accumulate regressions across releases, so that many small ones fail a comparison, just as a large one would."""

@@ -1,4 +1,4 @@
-"""The stored history of comparisons, and the chain of them that leads from the baseline to a release.
+"""The stored history of comparisons, and the chain of comparisons that leads from the baseline to a release.
 
 ``Entry`` and ``Change`` are persisted in files and in the ledger, so their fields must stay compatible.
 """
@@ -40,7 +40,7 @@ class Change(Value, array_like=True):
 class Entry(Value):
     """One stored comparison of two releases. ``changes`` holds the change in each metric that could be compared.
 
-    ``at`` is when it was made, and ``digest`` a hash of its samples, which detects a repeated comparison.
+    ``at`` is the time of the comparison. ``digest`` is a hash of its samples, used to detect a repeated comparison.
     """
 
     new: str
@@ -58,7 +58,7 @@ class History(Value):
     good: tuple[str, ...] = ()
 
     def with_entry(self, entry: Entry) -> History:
-        """Return a copy with this comparison added, replacing any earlier one of the same pair."""
+        """Return a copy with this comparison added, replacing any earlier comparison of the same two releases."""
         return replace(self, entries=kept_entries([entry, *reversed(self.entries)]))
 
     def with_good(self, release: str) -> History:
@@ -74,11 +74,11 @@ class HistoryStore(Protocol):
     """Stores one service's history. Each method raises a ``SimianError`` if the store is unavailable."""
 
     def read(self) -> History:
-        """Return the stored history, which is empty at first."""
+        """Return the stored history, which is empty if nothing has been stored yet."""
         ...
 
     def add(self, entry: Entry) -> None:
-        """Store a comparison, replacing any earlier one of the same pair."""
+        """Store a comparison, replacing any earlier comparison of the same two releases."""
         ...
 
     def name_good(self, release: str) -> None:
@@ -99,7 +99,7 @@ class Chain(Value):
 
 
 def kept_entries(newest_first: Iterable[Entry]) -> tuple[Entry, ...]:
-    """Return the newest entry of each pair of releases, up to the storage limits, oldest first."""
+    """Return the entries to keep, oldest first: the newest one for each pair of releases, within the storage limits."""
     kept: dict[tuple[str, str], Entry] = {}
     changes = 0
     for entry in newest_first:

@@ -22,7 +22,7 @@ LARGEST = 100_000_000
 
 
 class Content(Value, forbid_unknown_fields=True):
-    """The file's content. ``simian_history`` is the format version, and distinguishes it from other JSON."""
+    """A history file's content. ``simian_history`` holds the format version and identifies the file as a history."""
 
     simian_history: Literal[1]
     good: tuple[str, ...]
@@ -35,7 +35,7 @@ class HistoryFile(Value):
     path: Path
 
     def read(self) -> History:
-        """Return the stored history. A missing or empty file starts a new one.
+        """Return the stored history. If the file is missing or empty, return an empty history.
 
         Raises:
             UsageError: the file is unreadable or is not a history.
@@ -54,7 +54,7 @@ class HistoryFile(Value):
         return History(content.entries, content.good)
 
     def add(self, entry: Entry) -> None:
-        """Store a comparison, replacing any earlier one of the same pair."""
+        """Store a comparison, replacing any earlier comparison of the same two releases."""
         self._change(lambda history: history.with_entry(entry))
 
     def name_good(self, release: str) -> None:

@@ -42,7 +42,7 @@ class LedgerHistory(Value):
         return History(entries, tuple(reversed(good)))
 
     def add(self, entry: Entry) -> None:
-        """Store a comparison, replacing any earlier one of the same pair."""
+        """Store a comparison, replacing any earlier comparison of the same two releases."""
         self._append(
             f"{entry.new} against {entry.old}: {entry.verdict}", ComparisonData(entry=msgspec.to_builtins(entry))
         )
@@ -56,7 +56,7 @@ class LedgerHistory(Value):
         self.ledger.append(self.event_factory.create(Phase.COMPARED, payload=data))
 
     def _events(self, *, is_good: bool) -> Iterator[AuditEvent]:
-        """Yield this comparison's baseline events if ``is_good``, or else its entries, newest first."""
+        """Yield the events that mark a release as good if ``is_good``, or else those with results, newest first."""
         pattern = ComparisonData.pattern(json.dumps(self.name), is_good=is_good)
         for event in self.ledger.read({"phase": Phase.COMPARED}, json=pattern, newest_first=True):
             data = ComparisonData.of(event)

@@ -17,7 +17,7 @@ ROLES = frozenset(
 )
 """Words that name a role rather than a release. Names that differ by such a word are reused for every release."""
 
-AGAIN = "this replaces the earlier comparison with the same names; for a different release, add --release NAME"
+AGAIN = "this replaces the earlier comparison with the same names; if this is another release, add --release NAME"
 
 _WORD = re.compile(r"[a-z]+|[0-9]+")
 _NUMBERED = re.compile(r"release-([0-9]{1,9})")
@@ -41,7 +41,7 @@ class Naming(Value):
 
 
 class Names(Value):
-    """Both releases' names in the history, with notes on any assumptions made."""
+    """The names under which the two releases are stored in the history, with notes on any assumptions made."""
 
     new: str
     old: str
@@ -51,9 +51,9 @@ class Names(Value):
 def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, is_repeated: bool) -> Names:
     """Return the names under which the new and old releases are stored in the history.
 
-    ``groups`` are the selectors of the releases' metrics. They serve as the names, unless one is a role such as
-    ``canary`` or the caller named the new release. In that case, the old release is the one that was left running after
-    the last comparison, and an unnamed new release is numbered.
+    ``groups`` are the values that select each release's metrics. They are used as the release names, unless one is a
+    role such as ``canary`` or the caller named the new release. In either case, the old release is the one that was
+    left running after the last comparison, and an unnamed new release is numbered.
 
     ``is_repeated`` is True if the samples come from the same release as in the last comparison.
     """
@@ -75,7 +75,7 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     if has_stayed:
         return Names(new, last.new, notes)
     rolled_back = (
-        f"{last.new} did not pass, so it is assumed to be rolled back; "
+        f"{last.new} did not pass, so it is assumed to have been rolled back; "
         "if it is still the old release, name it with --previous"
     )
     return Names(new, last.old, (*notes, release_text(rolled_back)))
@@ -107,7 +107,7 @@ def _in_full(name: str, known: Sequence[str]) -> str:
 
 
 def _roles(groups: tuple[str, str]) -> tuple[bool, bool]:
-    """Return whether each group's name is a role. ``web`` counts as one when it is compared with ``web-primary``."""
+    """Return whether each group's name is a role. ``web`` counts as a role when compared with ``web-primary``."""
     new, old = ({*_WORD.findall(group.lower())} for group in groups)
     is_old_a_role = bool(ROLES & (old - new))
     return bool(ROLES & (new - old)) or (is_old_a_role and new < old), is_old_a_role

@@ -1,6 +1,6 @@
 """Compute each metric's cumulative regression (loss) since the baseline release, and its effect on the verdict.
 
-Ratios multiply, so their logarithms are summed, just as absolute amounts are. Each comparison has an independent error,
+Absolute changes are summed. Ratios multiply, so their logarithms are summed. Each comparison has an independent error,
 so the distances to the interval limits are added in quadrature.
 """
 
@@ -48,9 +48,10 @@ class Point(Value):
 class Loss(Value):
     """A metric's cumulative change from the baseline to the new release. Status and numbers are as in ``MetricResult``.
 
-    - ``since``: the baseline; or a later release, if the metric is new or had no data in between.
+    - ``since``: the release that the change is measured from. This is the baseline, or a later release if the metric is
+      new or has a gap in its data.
     - ``past_since``: the release since which the threshold has been exceeded; empty unless the metric has failed.
-    - ``line``: each release after ``since``, for the worst metrics only.
+    - ``line``: the trend line, with one point for each release after ``since``; set only for the worst metrics.
     """
 
     name: str
@@ -67,9 +68,9 @@ class Loss(Value):
 class Losses(Value):
     """The cumulative changes of all metrics from ``baseline`` to the ``new`` release, which follows ``old``.
 
-    - ``is_good``: the baseline was marked good. Otherwise it is the new release's oldest known predecessor.
-    - ``releases``: those after the baseline, up to the new one. If the new release is itself the baseline, ``metrics``
-      is empty.
+    - ``is_good``: True if the baseline was marked as good, and False if it is just the oldest known predecessor.
+    - ``releases``: the releases after the baseline, up to the new one. If the new release is itself the baseline,
+      ``metrics`` is empty.
     - ``metrics``: worst first. ``notes``: caveats for the reader, such as a gap in the history.
     """
 
@@ -112,7 +113,7 @@ def add_up(
     """Combine a judgement with the history of earlier releases. ``releases`` names the new and the old release.
 
     A metric whose total clearly exceeds its threshold fails, by the same ``rules`` as in a single comparison.
-    The verdict never gets better.
+    The history can only make the verdict worse, never better.
     """
     pairs = list(zip(metrics, judgement.metrics, strict=True))
     changes = {metric.name: change for metric, result in pairs if (change := _change(metric, result))}
@@ -172,7 +173,7 @@ def _rank(metric: Metric, loss: Loss) -> tuple[bool, int, float]:
 
 
 def _caution(metrics: int) -> float:
-    """Return the factor that widens an interval to correct for this many comparisons (Bonferroni)."""
+    """Return the factor by which to widen an interval when this many metrics are compared (Bonferroni correction)."""
     normal = NormalDist()
     return normal.inv_cdf(SURE / max(metrics, 1)) / normal.inv_cdf(SURE)
 
@@ -233,7 +234,7 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     if past_since:
         parts.append(f"over the threshold since {past_since}")
     if status == "inconclusive" and found.low > allowed:
-        parts.append("with several metrics, this may be due to chance")
+        parts.append("this may be due to chance, because several metrics are compared")
     if since != chain.baseline:
         parts.append(f"earlier changes are unknown, because {since} has no comparable result")
     reason = release_text("; ".join(parts))

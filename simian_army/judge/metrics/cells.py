@@ -57,7 +57,7 @@ def parse_time(text: str) -> float:
     """Parse a timestamp and return it as Unix time. A time without a zone is taken as UTC.
 
     Raises:
-        ValueError: the text is not a time, or its day and month could be swapped.
+        ValueError: the text is not a time, or the order of its day and month is ambiguous.
     """
     if is_number(text) and math.isfinite(seconds := float(text)):
         while abs(seconds) >= MAX_SECONDS:
@@ -88,13 +88,13 @@ def parse_quantity(text: str, name: str, decimal_mark: str) -> tuple[float, Unit
     digits, unit = match.groups() if match else ("", "")
     mark = _decimal_mark(digits) or decimal_mark
     if not mark and _AMBIGUOUS.fullmatch(digits):
-        raise ValueError(f"{quoted(text)} is ambiguous for {name}: export it without thousands separators, as 1234.5")
+        raise ValueError(f"{quoted(text)} is ambiguous: export {name} without thousands separators, as in 1234.5")
     whole, _, fraction = digits.partition(mark or ".")
     number = f"{re.sub(r'[^0-9+-]', '', whole) if _GROUPED.fullmatch(whole) else whole}{'.' * bool(fraction)}{fraction}"
     if not is_number(number):
-        raise ValueError(f"{quoted(text)} is not a number for {name}: use a value such as 0.25, or leave it empty")
+        raise ValueError(f"{quoted(text)} is not a number: set {name} to a value such as 0.25, or leave it empty")
     if unit not in UNITS:
-        raise ValueError(f"{quoted(text)} has an unknown unit for {name}: export unformatted values, such as 0.25")
+        raise ValueError(f"{quoted(text)} has an unknown unit: export {name} as plain numbers, such as 0.25")
     return float(number), UNITS[unit]
 
 

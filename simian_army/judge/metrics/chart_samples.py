@@ -1,6 +1,7 @@
 """Record measurements from before, during and after a fault, so that reports can plot them.
 
-They are stored in the ledger, so their size is bounded: a few hundred bytes per sample, however many metrics there are.
+The measurements are stored in the ledger, so their size is bounded: a few hundred bytes per sample, however many
+metrics there are.
 """
 
 from __future__ import annotations
@@ -85,9 +86,10 @@ class History(Struct):
 
 
 def _importance(result: MetricResult) -> tuple[bool, bool, bool]:
-    """Return a sort key for metrics, the most important first.
+    """Return a sort key that puts the most important metrics first.
 
-    Regressed metrics come first, then those that can fail the comparison alone, then any others that did not pass.
+    Regressed metrics come first, then those that can fail the comparison on their own, then any others that did not
+    pass.
     """
     return result.status != "harmed", not result.is_deciding, result.status == "ok"
 

@@ -51,7 +51,7 @@ class CloudWatchMetrics(Value):
         return "CloudWatch"
 
     def read(self, groups: Sequence[Members], buckets: Buckets) -> list[list[ByLabels]]:
-        """Return one series per metric, for each group.
+        """For each group, return one series per metric.
 
         Raises:
             Forbidden, PlatformError: the response is missing or incomplete.
@@ -77,7 +77,7 @@ class CloudWatchMetrics(Value):
         clients = [client for client in clients if client.scope == scope] or clients
         if len(clients) != 1:
             raise PlatformError(
-                f"{len(clients)} regions match {', '.join(self.regions)}: specify the one with the metrics"
+                f"{len(clients)} regions match {', '.join(self.regions)}: specify the region that has the metrics"
             )
         return clients[0]
 
@@ -95,7 +95,7 @@ def metric_named(name: str, dimensions: Mapping[str, str], statistic: str) -> Me
 
 
 def read_cloudwatch(client: RegionClient, metrics: Sequence[Metric], buckets: Buckets) -> list[Series]:
-    """Return the value of each bucket, for each metric; None where there is no data.
+    """Return one series per metric, with a value for each bucket, or None where there is no data.
 
     Raises:
         Forbidden, PlatformError: the response is missing or incomplete.

@@ -40,7 +40,7 @@ def refuse_counter(
     unaffected: Sequence[float | None],
     find_counter: Callable[[], str] = lambda: "",
 ) -> None:
-    """Raise an error if a metric is a raw counter. Steadily growing memory in bytes looks like a counter too.
+    """Raise an error if a metric is a raw counter. A steadily rising gauge, such as memory, may be mistaken for one.
 
     ``find_counter`` queries the server for the counter behind the metric, which settles ambiguous cases.
 

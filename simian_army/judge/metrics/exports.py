@@ -1,4 +1,4 @@
-"""Recognise exports that the judge does not read directly, and give the command that converts each."""
+"""Recognise exports that the judge does not read directly, and suggest a command that converts each format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Align the metrics of two CSV or JSON files: the same names, units and time buckets."""
+"""Align the metrics of two CSV or JSON files, so that they have the same names, units and time buckets."""
 
 from __future__ import annotations
 
@@ -65,9 +65,9 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     )
     notes = [*_file_notes(affected, tables[0]), *_file_notes(unaffected, tables[1])]
     if is_request_log:
-        notes.append(f"rows are irregular and less than a second apart; the mean of each {length:g} s is compared")
+        notes.append(f"rows are irregular and less than a second apart, so they are averaged every {length:g} s")
     if with_units := [f"{name} in {unit.name}" for name, unit in units.items() if unit != PLAIN]:
-        notes.append(f"units of the results, and of amounts in --allow: {_listed(with_units)}")
+        notes.append(f"units for the results and for amounts in --allow: {_listed(with_units)}")
     return FileSeries(new, old, Buckets(starts[0], length, count), [*notes, SHIFTED] if shifted else notes)
 
 

@@ -39,7 +39,7 @@ def parse_members(text: str) -> Query:
     if MEMBERS not in text:
         raise ValueError(f"the query is the same for all members: {example}")
     if "$name" in text.replace("$namespace", ""):
-        raise ValueError(f"$name is a single target, but the judge compares groups: {example}")
+        raise ValueError(f"$name refers to a single target, but the judge compares groups: {example}")
     query = parse(text, ("members", "namespace"))
     if any(part.name == "members" and not part.pattern for part in query.parts if isinstance(part, Placeholder)):
         raise ValueError('$members needs the operator =~, as in {pod=~"$members"}')

@@ -92,7 +92,7 @@ class PrometheusMetrics(Value):
 
 
 def read_prometheus(server: ProbeServer, query: str, buckets: Buckets) -> ByLabels:
-    """Run a range query and return its series by labels. Each has the value at the end of each bucket, or None.
+    """Run a range query and return its series, keyed by labels, with the value (or None) at the end of each bucket.
 
     Raises:
         UsageError: the query is invalid.
@@ -126,7 +126,7 @@ def read_prometheus(server: ProbeServer, query: str, buckets: Buckets) -> ByLabe
 def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, str]]]:
     """Return the samples of each series in a saved response to a range query.
 
-    A single series is named without its labels, which usually differ between releases.
+    If there is only one series, its name omits the labels, which usually differ between releases.
 
     Raises:
         UsageError: the query failed, was not a range query, or has an empty or partial result.

@@ -65,7 +65,7 @@ class SampleReader(Struct):
     problem: str = ""
 
     def read_last(self, names: Sequence[str], groups: Sequence[Members], now: float, count: int) -> list[Sample]:
-        """Return the last ``count`` samples, and select their series as the ones to compare from now on.
+        """Return the last ``count`` samples, and remember their series for all later comparisons.
 
         Raises:
             SimianError: the samples cannot be read, or their series cannot be compared.
@@ -79,7 +79,7 @@ class SampleReader(Struct):
         return list(self._samples(found, buckets))
 
     def read_new(self, groups: Sequence[Members], end: float) -> list[Sample]:
-        """Return the unread samples whose interval is over by the time ``end``. Values are None if the query fails."""
+        """Return the unread samples whose interval has finished by ``end``. Values are None if the query fails."""
         count = int((end - self.next) // self.every)
         if count < 1:
             return []

@@ -32,10 +32,10 @@ Releases: TypeAlias = tuple[str, str]
 class Measured(Value):
     """The measurements of two releases: one series per metric and release, aligned to the same time buckets.
 
-    None means no data, and NaN an unreadable value. ``notes`` are caveats for the reader, such as why data is missing.
-    A query may return several series, each of which is a metric; ``queries`` maps these metrics to their query's name.
-    ``find_counter`` returns the raw counter that a query reads, if the server knows of one. ``in_promql`` is true if
-    the queries are PromQL and can be edited. ``buckets`` are the sample times.
+    None means no data, and NaN means an unreadable value. ``notes`` are caveats for the reader, such as why data is
+    missing. A query may return several series, each of which is a metric; ``queries`` maps these metrics to their
+    query's name. ``find_counter`` returns the raw counter that a query reads, if the server knows of one. ``in_promql``
+    is true if the queries are PromQL and can be edited. ``buckets`` are the sample times.
     """
 
     affected: Mapping[str, Series]
@@ -48,7 +48,7 @@ class Measured(Value):
     buckets: Buckets | None = None
 
     def without_gaps(self, missing: Mapping[str, float]) -> Measured:
-        """Return a copy in which missing samples have their metric's default value."""
+        """Return a copy in which missing samples are replaced by their metric's default value."""
         notes, groups = list(self.notes), []
         for release, group in zip(self.releases, (self.affected, self.unaffected), strict=True):
             notes += [
@@ -80,7 +80,7 @@ class Measured(Value):
                 if begins := _first_sample(self.affected[name]):
                     last = len(self.affected[name]) - begins
                     without += (
-                        f" before the last {last} samples. If the release is that recent, compare a shorter period"
+                        f" before the last {last} samples. If the release only started then, compare a shorter period"
                     )
                 yield f"{without}. If missing data means 0, as it does for errors, {ways}"
                 return

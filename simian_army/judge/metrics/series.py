@@ -94,7 +94,7 @@ class Pair(Value):
 
 
 def without_gaps(series: Series, missing: float | None) -> Series:
-    """Return the series with gaps filled by ``missing``, unless that is None."""
+    """Return the series with its gaps filled with ``missing``, or unchanged if ``missing`` is None."""
     return series if missing is None else [missing if value is None else value for value in series]
 
 
@@ -117,7 +117,7 @@ def pairs(
     if len(found) > MOST:
         most = max(names, key=lambda name: sum(names[pair.query] == name for pair in found))
         count = sum(names[pair.query] == most for pair in found)
-        fix = f"add topk(100, ...) or a matcher to {most}, which returns {count}"
+        fix = f"add topk(100, ...) or a matcher to {most}, which returns {count} of them"
         raise UsageError(f"{len(found)} metrics exceed the limit of {MOST}: {fix}")
     return found
 
@@ -135,7 +135,7 @@ def _labels(name: str, query: str, affected: ByLabels, unaffected: ByLabels) -> 
 
 
 def _is_grouped(query: str, series: Sequence[str]) -> bool:
-    """Return whether all series labels identify what is measured (such as a URL path), not which pods or instances."""
+    """Return whether every label identifies what is measured (such as a URL path) rather than a pod or instance."""
     groups = {label.strip() for labels in _BY.findall(query) for label in labels.split(",")}
     groups -= set(_SELECTS_MEMBERS.findall(query))
     return all(labels and set(_LABEL.findall(labels)) <= groups for labels in series)

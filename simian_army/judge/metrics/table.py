@@ -28,7 +28,7 @@ _TIMESTAMP = re.compile(r"[12][0-9]{9}([0-9]{3})?")
 
 
 class Sample(NamedTuple):
-    """One cell of a metric. ``value`` is NaN if the cell is empty."""
+    """One cell in a metric's column. ``value`` is NaN if the cell is empty."""
 
     place: str
     time: float
@@ -100,7 +100,7 @@ def _unnamed_time_column(rows: Sequence[Row]) -> str | None:
     cells = [row.cells.get(name, "") for row in rows]
     if all(map(_TIMESTAMP.fullmatch, cells)) and cells == sorted(cells) and cells[0] != cells[-1]:
         fix = "rename it to time or, if it is a metric, add a time column"
-        raise UsageError(f"{rows[0].place}: the column {quoted(name)} looks like timestamps: {fix}")
+        raise UsageError(f"{rows[0].place}: the column {quoted(name)} seems to contain timestamps: {fix}")
     return name if ":" in cells[0] and cells[0][:1].isdigit() and not is_number(cells[0]) else None
 
 
@@ -122,7 +122,7 @@ def _reject_mixed_series(name: str, column: Sequence[tuple[str, float, str]]) ->
     for place, time, cell in column:
         first = seen.setdefault(0 if name.lower() in METRIC_NAMES else time, cell)
         if cell != first:
-            found = f"the column {quoted(name)} separates several series ({quoted(first)}, {quoted(cell)})"
+            found = f"the column {quoted(name)} distinguishes several series ({quoted(first)}, {quoted(cell)})"
             raise UsageError(
                 f"{place}: {found}: give each series its own column, or remove this column to average them"
             )
@@ -142,7 +142,7 @@ def _samples(name: str, column: Sequence[tuple[str, float, str]], marks: set[str
 def _decimal_mark(cell: str, proven: set[str], separator: str) -> str:
     """Return a cell's decimal separator: the one that other cells use, or else the usual one for this CSV dialect.
 
-    The result is empty if neither applies.
+    The result is empty if neither is known.
     """
     if len(proven) == 1:
         return next(iter(proven))

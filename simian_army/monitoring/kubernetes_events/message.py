@@ -33,7 +33,7 @@ NEWS = frozenset({Phase.INJECTED, Phase.REVERTED, Phase.CLOSED, Phase.STUCK, Pha
 
 
 def events_of_run(fleet: str, run: Sequence[AuditEvent], new: Iterable[AuditEvent]) -> Iterator[ObjectEvent]:
-    """Yield the Kubernetes Events for a run's ``new`` ledger events. ``run`` has all its events, including ``new``."""
+    """Yield the Kubernetes Events for a run's ``new`` ledger events. ``run`` holds all events, including ``new``."""
     intents = {event.target: event for event in run if event.phase is Phase.INTENDED}
     intents = {target: event for target, event in intents.items() if IntentData.of(event).platform == "kubernetes"}
     news = _News(fleet, read_record(run), intents)
@@ -60,7 +60,7 @@ class _News(Value):
             yield self._event(event, about, [self.record.faults[event.target]], event.target)
 
     def about_workloads(self, event: AuditEvent) -> Iterator[ObjectEvent]:
-        """Create Events for workloads instead of individual targets: when faults begin, and when all have ended."""
+        """Create Events for workloads rather than for each target, when faults begin and when all faults have ended."""
         target = self._target(event.target)
         for about in self._workloads(event.target) or (() if target.kind in MEMBERS else (target,)):
             faults = [each for each in self.record.injected if about in self._workloads(each.target)]

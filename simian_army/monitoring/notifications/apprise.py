@@ -16,7 +16,7 @@ _URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]{0,30}://\S+")
 class AppriseNotifier:
     """Sends each notice to all ``urls``, such as ``slack://...``, ``mailto://...`` or ``json://...``.
 
-    A retried notification is sent only to the URLs that failed before. Redirects are not followed. URLs
+    A retried notification is sent only to the URLs that failed earlier. Redirects are not followed. URLs
     contain secrets, so error messages identify a URL only by its position in the list.
 
     Args:
@@ -64,11 +64,11 @@ class AppriseNotifier:
         failed = [f"urls[{number}]" for number in range(len(services)) if number not in self._accepted]
         if failed:
             raise PlatformError(
-                f"not accepted by {', '.join(failed)}: check the URL, and that the service is reachable"
+                f"not accepted by {', '.join(failed)}: check that the URL is correct and the service is reachable"
             )
 
     def _services(self) -> list[Any]:
-        """Return an Apprise object for each URL, or None for a URL that it cannot parse."""
+        """Return an Apprise object for each URL, or None for a URL that Apprise cannot parse."""
         if self._loaded_services is None:
             self._loaded_services = [_load_service(url) for url in self._urls]
         return self._loaded_services

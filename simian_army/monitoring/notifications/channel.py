@@ -77,7 +77,7 @@ class Notifications(Value):
         for channel in channels:
             channel.put(notice, results.put)
         errors = [results.get() for _ in channels]  # needs no timeout: each channel enforces its own
-        return next(filter(None, errors), "" if channels else "no notification channel receives this event")
+        return next(filter(None, errors), "" if channels else "no notification channel is configured for this event")
 
     def _channels_for(self, event: AuditEvent) -> Sequence[Channel]:
         return [subscription.channel for subscription in self.subscriptions if subscription.includes(event)]
@@ -89,7 +89,7 @@ class Notifications(Value):
 
 
 def is_clean_outcome(event: AuditEvent) -> bool:
-    """Return True if the event reports a fault outcome other than a failure. No notification is sent for it."""
+    """Return True if the event reports a fault outcome other than a failure. Such events cause no notification."""
     return event.phase is Phase.JUDGED and not is_bad_outcome(event)
 
 
@@ -106,7 +106,8 @@ def _ignore(_error: str) -> None: ...
 class Channel(Struct):
     """Sends one notifier's queued notifications from a background thread.
 
-    A call that hangs cannot be stopped. It keeps its own thread, and no other call is made until it returns.
+    A notifier call that hangs cannot be stopped. It stays in its own thread, and no other call is made until it
+    returns.
 
     Args:
         name: the notifier's name in the log.
@@ -163,7 +164,7 @@ class Channel(Struct):
     def send_once(self, notice: Notice) -> str:
         """Send a notification now, without retries. Return the reason for a failure, or an empty string."""
         if self._hanging_call and not self._hanging_call.is_set():
-            return f"an earlier call has not returned for more than {self.timeout:g} s"
+            return f"an earlier call is still running after more than {self.timeout:g} s"
         done, errors = threading.Event(), list[str]()
 
         def call() -> None:

@@ -1,6 +1,6 @@
 """Compose the text of a notification: what happened to which target, and what to do next.
 
-Tenants control names, labels and annotations, so chat and mail clients must not render them as markup or links.
+Tenants control names, labels and annotations, so chat and mail clients must not render these values as markup or links.
 """
 
 from __future__ import annotations
@@ -189,7 +189,7 @@ def _next_step(event: AuditEvent) -> str:
 
 
 def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
-    """Return the commands with which owners can exempt their workloads from faults on the day of an announced run."""
+    """Return the commands that owners can run to exempt their workloads from faults on the day of an announced run."""
     lines = [
         f"to spare {plain(workload.name)} that day: `{workload.spare}`"
         for workload in workloads[:MAX_COMMANDS]

@@ -1,4 +1,4 @@
-"""Authenticate to each AWS account, and verify that the configuration allows the account before any other request."""
+"""Authenticate to each AWS account and, before any other request, verify that the configuration allows it."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class Login:
         return self.expected or self.caller().account
 
     def caller(self, *, fresh: bool = False) -> CallerIdentity:
-        """Return the caller's verified AWS identity. With ``fresh``, a result older than a minute is refreshed.
+        """Return the caller's verified AWS identity. If ``fresh`` is True, refresh a result older than a minute.
 
         Raises:
             Forbidden, PlatformError: the identity cannot be read, or the account is not allowed by the configuration.

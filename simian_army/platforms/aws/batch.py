@@ -27,7 +27,7 @@ T = TypeVar("T")
 def read_instances(lists: AwsLists, region_client: RegionClient, names: Sequence[str], expected: str) -> list[Obj]:
     """Describe the named instances, omitting any that no longer exist or cannot be parsed.
 
-    A full description takes 4 KB, so instances in the ``expected`` state, if one is given, are returned with only
+    A full description takes 4 KB. So if an ``expected`` state is given, instances in that state are returned with only
     their ID, their state and any tags that mark an active fault.
 
     Raises:

@@ -77,7 +77,7 @@ class Checks(Value):
     finder: Finder
 
     def run(self, kinds: Sequence[FaultKind], selectors: Sequence[Selector]) -> Iterator[Evidence]:
-        """Yield a result for each tested permission, plus one result per region listing those that cannot be tested."""
+        """Yield a result for each tested permission, plus one per region that lists the untestable permissions."""
         lists, region_clients = self.finder.lists, list[RegionClient]()
         for login in lists.logins:
             try:

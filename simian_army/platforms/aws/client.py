@@ -74,7 +74,7 @@ class RegionClient(Value):
 
         Raises:
             Refused, Forbidden, Gone, PlatformError: nothing was changed.
-            Unknown: it was sent, but its effect is unknown.
+            Unknown: the request was sent, but its effect is unknown.
         """
         client, call = self._prepare(service, operation, params, act=True)
         with self.login.renewing():

@@ -47,7 +47,7 @@ class Cluster(Value):
             return []
 
     def describe(self, kind: str, names: Iterable[str]) -> list[Obj]:
-        """Describe the cluster's named ``tasks``, ``services`` or ``containerInstances``; empty if it was deleted."""
+        """Describe the named ``tasks``, ``services`` or ``containerInstances``; empty if the cluster was deleted."""
         try:
             return describe(self.region_client, kind, names, cluster=self.name)
         except Gone:
@@ -128,7 +128,7 @@ def service_of(task: Json) -> str:
 
 
 def count_wanted(service: Json) -> int:
-    """Return a service's desired number of tasks. If it has task sets, this is the sum over those not draining."""
+    """Return a service's desired number of tasks. With task sets, this is the total of all non-draining sets."""
     sets = [each for each in service.get("taskSets") or () if each.get("status") != "DRAINING"]
     return sum(int(each["computedDesiredCount"]) for each in sets) if sets else int(service["desiredCount"])
 
@@ -149,8 +149,8 @@ def deployment_under_way(service: Json) -> str:
 def service_facts(service: Json) -> dict[str, Any]:
     """Return the facts about an ECS service, which are also added to each of its tasks.
 
-    Besides ``serviceStatus`` and ``desired``: ``daemon`` is true for a daemon service, ``deploying`` describes a
-    deployment in progress, and ``failedDeployment`` is true if the latest deployment failed.
+    In addition to ``serviceStatus`` and ``desired``, there are three facts: ``daemon`` is true for a daemon service,
+    ``deploying`` describes a deployment in progress, and ``failedDeployment`` is true if the latest deployment failed.
     """
     primary = [each for each in service.get("deployments") or () if each.get("status") == "PRIMARY"]
     return {

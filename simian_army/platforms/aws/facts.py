@@ -54,9 +54,9 @@ def group(raw: Any) -> dict[str, Any]:
 def facts_of(kind: str, obj: Json, group: str) -> dict[str, Any]:
     """Return the facts of an instance or group.
 
-    instance: ``state``, ``lifecycle`` (such as spot or on-demand), ``rootDevice`` (ebs, instance-store),
-    ``group``, ``Name`` (the tag), ``host`` (the name that a Kubernetes node may have). asg: ``desired``, ``minimum``,
-    ``maximum``, ``inService``, ``suspended``.
+    An instance has ``state``, ``lifecycle`` (such as spot or on-demand), ``rootDevice`` (ebs, instance-store),
+    ``group``, ``Name`` (the tag) and ``host`` (the name that it may have as a Kubernetes node). An Auto Scaling group
+    has ``desired``, ``minimum``, ``maximum``, ``inService`` and ``suspended``.
     """
     if kind == "instance":
         return {
@@ -108,7 +108,7 @@ def lifecycle(obj: Json) -> str:
 
 
 def in_service(obj: Json) -> list[str]:
-    """Return the instance ids of a group's healthy members in service."""
+    """Return the instance ids of a group's healthy, in-service members."""
     return [
         str(member.get("InstanceId"))
         for member in _members(obj)
@@ -141,7 +141,7 @@ def suspended(obj: Json) -> list[str]:
 
 
 def born(text: Any) -> datetime:
-    """Parse an AWS timestamp and return it in UTC. JSON services use Unix time, and the others ISO 8601.
+    """Parse an AWS timestamp and return it in UTC. JSON services use Unix time, and the others use ISO 8601.
 
     Raises:
         ValueError: the value is not a valid timestamp.
@@ -192,7 +192,7 @@ def tags_of(raw: Any) -> dict[str, str]:
 
 
 class Storage(Value):
-    """Determines how a stop affects an instance's disks. Instance types are cached. Thread-safe."""
+    """Determines how stopping an instance affects its disks. Instance types are cached. Thread-safe."""
 
     _types: dict[str, bool] = field(default_factory=dict)
 

@@ -106,7 +106,8 @@ BALANCER_ZONES = "balancerZones"
 def zones_by_target_group(region_client: RegionClient) -> Mapping[str, frozenset[str]] | None:
     """Return the zones of each target group's load balancers, keyed by target group ARN.
 
-    Returns None on a read error instead of raising it, because only reports need this information.
+    If the load balancers cannot be read, return None instead of raising an error, because only reports need this
+    information.
     """
     try:
         balancers = region_client.each("elbv2", "DescribeLoadBalancers", "LoadBalancers")

@@ -15,8 +15,9 @@ from simian_army.platforms.aws.resources import RESOURCES
 def health_of(finder: Finder, text: str, *, floors: bool = False) -> Health:
     """Return the health of a group.
 
-    An Auto Scaling group is healthy if its desired capacity is in service, and a tag group if all instances are
-    running. With ``floors``, also report how many members can be lost before the group falls below MinSize.
+    An Auto Scaling group is healthy if its desired capacity is in service, and a group defined by a tag is healthy if
+    all of its instances are running. If ``floors`` is True, also report how many members can be lost before the group
+    falls below MinSize.
 
     Raises:
         PlatformError: the group cannot be read.
@@ -57,7 +58,7 @@ def _scaling_group_health(finder: Finder, group: Group, *, floors: bool) -> Heal
 
 
 def _count_wanted(capacity: int, weights: Mapping[str, int]) -> int:
-    """Convert the desired capacity to a number of instances, allowing for instance weights."""
+    """Convert the desired capacity to a number of instances, taking instance weights into account."""
     missing = capacity - sum(weights.values())
     return len(weights) + max(0, ceil(missing / max(weights.values(), default=1)))
 

@@ -47,7 +47,7 @@ class AwsLists(Struct):
             if login.account == account:
                 return RegionClient(login, region)
         reachable = ", ".join(login.account for login in self.logins)
-        hint = f"use credentials for {account}, and list it in platforms.aws.accounts"
+        hint = f"use credentials for {account}, and list that account in platforms.aws.accounts"
         raise WrongPlace(
             f"aws: the target is in account {account}, but this configuration only covers {reachable}: {hint}"
         )

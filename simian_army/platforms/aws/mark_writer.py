@@ -1,4 +1,4 @@
-"""Add and remove the tags that mark a resource as having an active fault, allowing for concurrent tag changes."""
+"""Add and remove the tags that mark a resource as having an active fault, handling concurrent tag changes."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class WrittenMarks(Value):
         return mark.mac in self._macs
 
     def add(self, mark: Mark) -> None:
-        """Remember a fault's mark that is about to be written to a resource's tags."""
+        """Remember a mark just before it is written to a resource's tags."""
         self._macs.add(mark.mac)
 
     def discard(self, mark: Mark) -> None:
@@ -97,7 +97,7 @@ class Tagger(Value):
             raise Refused(f"{self.target}: another mark was written at the same time ({conflict}); no fault injected")
 
     def take(self, mark: Mark, present: Mapping[str, str] | None = None) -> None:
-        """Remove any remaining tags of the mark. Pass the resource's current tags as ``present`` to save a read.
+        """Remove any remaining tags of the mark. Pass the resource's current tags as ``present`` to avoid a read.
 
         Raises:
             Refused, Forbidden, PlatformError, Unknown: a request failed.

@@ -37,7 +37,7 @@ def to_tags(mark: Mark) -> dict[str, str]:
 
 
 def check_room(tags: Mapping[str, str], new: Mapping[str, str]) -> None:
-    """Check that the resource can take more tags.
+    """Check that the resource has room for the new tags.
 
     Raises:
         Refused: the resource would exceed AWS's tag limit.

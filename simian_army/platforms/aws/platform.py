@@ -114,7 +114,7 @@ class Aws(Value):
         return tuple(Identity(self.name, caller.account, caller.endpoint, self.settings.embedded) for caller in callers)
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield each target that this fleet has marked with tags or a zonal shift, and its mark (None if invalid)."""
+        """Yield each target that this fleet has marked (in tags or a zonal shift), with its mark or None if invalid."""
         del scopes  # only the configured accounts and regions are reachable
         failed: list[PlatformError] = []
 

@@ -1,4 +1,4 @@
-"""Build an IAM policy from a list of actions, scoping each to as few resources as possible."""
+"""Build an IAM policy from a list of actions, limiting each action to as few resources as possible."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ _GLOBAL = ("iam:", "sts:")
 
 
 class Reach(Value):
-    """The regions and accounts in which a fleet acts. Empty ``accounts`` means any account."""
+    """The regions and accounts in which a fleet acts. If ``accounts`` is empty, any account is allowed."""
 
     fleet: str
     regions: tuple[str, ...]

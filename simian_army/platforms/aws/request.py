@@ -107,7 +107,7 @@ def _not_sent(call: Call, error: Exception) -> SimianError | None:
         fix = "log in again, set platforms.aws.profile, or give the agent an IAM role"
         return Forbidden(f"{call}: no usable credentials ({_short(error)}): {fix}")
     if isinstance(error, b.EndpointConnectionError | b.ConnectTimeoutError | b.ProxyConnectionError | b.SSLError):
-        return PlatformError(f"{call}: cannot be reached ({_short(error)}); check the region, endpoint and network")
+        return PlatformError(f"{call}: AWS cannot be reached ({_short(error)}); check the region, endpoint and network")
     if isinstance(error, b.MissingDependencyException):
         return Forbidden(f"{call}: not sent: {_short(error)}; this login needs `pip install 'simian-army[aws-login]'`")
     if isinstance(error, b.BotoCoreError) and not isinstance(error, _after_sending(b)):
@@ -203,7 +203,8 @@ def sdk_service(service: str) -> str:
 class Call(Value):
     """One API call, such as ``StopInstances``. ``where`` (account/region) and ``host`` are used in messages.
 
-    An ``act`` is a mutating call. It is sent only once, and its effect is unknown if there is no response.
+    If ``act`` is True, the call changes something. Such a call is sent only once, and its effect is unknown if there is
+    no response.
     """
 
     service: str

@@ -19,16 +19,16 @@ class AwsSettings:
     - ``role``: the role to assume in each account, with ``{account}`` substituted. If empty, the credentials are used
       directly, so there can be only one account. ``external_id`` is sent when assuming the role.
     - ``scheduler_role``: the role that EventBridge Scheduler uses to start a stopped instance, also with ``{account}``
-      substituted. Empty disables this.
+      substituted. If empty, EventBridge Scheduler is not used.
     - ``profile``: a profile in the user's AWS configuration.
     - ``endpoint``: a URL to use for every service.
-    - ``embedded``: send fake credentials, and ignore profiles and the environment.
-    - ``group_tag``: the tag whose value groups instances outside Auto Scaling groups.
+    - ``embedded``: if true, send fake credentials, and ignore profiles and the environment.
+    - ``group_tag``: the tag used to group instances that are not in an Auto Scaling group.
     - ``page_size``: the number of objects per page of a list.
     - ``connect``, ``timeout``: the connect and read timeouts of each request, in seconds.
     - ``min_size``: whether faults must leave a group with at least its MinSize.
-    - ``marked``: the target kinds that the configured faults mark. Instances and Auto Scaling groups are always
-      searched for marks.
+    - ``marked``: the kinds of target on which the configured faults leave marks. Instances and Auto Scaling groups
+      are always searched for marks.
     - ``fleet``, ``key``: the name and key used to sign marks.
     """
 
@@ -64,7 +64,8 @@ class AwsSettings:
             why = "required when the role contains {account}"
             mistakes.append(Mistake("simian.yaml", 0, "platforms.aws.accounts", why, "list the account IDs"))
         if len(self.accounts) > 1 and ACCOUNT not in self.role:
-            why, fix = "a role is required for multiple accounts", "set it to arn:aws:iam::{account}:role/NAME"
+            why = "with multiple accounts, the role must contain the {account} placeholder"
+            fix = "set it to arn:aws:iam::{account}:role/NAME"
             mistakes.append(Mistake("simian.yaml", 0, "platforms.aws.role", why, fix))
         if mistakes:
             raise ConfigError(mistakes)

@@ -1,4 +1,4 @@
-"""Read an annotation and its author, such as the annotation that approves runs."""
+"""Read an annotation, such as the one that approves runs, and identify its author."""
 
 from __future__ import annotations
 

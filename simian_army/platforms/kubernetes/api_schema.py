@@ -141,7 +141,7 @@ def _model(name: str) -> Any:
 
 @cache
 def _fields(model: Any) -> tuple[Mapping[str, str], tuple[str, ...]]:
-    """Return the type of each field by its API name, and the names of the required fields."""
+    """Return the field types, keyed by API name, and the names of the required fields."""
     names = model.attribute_map
     required = [names[name] for name, field in model.model_fields.items() if field.is_required()]
     types = {names[name]: kind for name, kind in model.openapi_types.items()}
@@ -167,7 +167,7 @@ def _check_section(model: Any, content: Json, path: str) -> Iterator[FieldMistak
 
 
 def _check_value(kind: str, value: Any, path: str) -> Iterator[FieldMistake]:
-    """Compare a value with a type of the schema, such as ``int``, ``List[V1Container]`` or ``Dict[str, str]``."""
+    """Check a value against a schema type, such as ``int``, ``List[V1Container]`` or ``Dict[str, str]``."""
     if value is None or (kind in SCALARS and _is_scalar(kind, value)):
         return
     if kind in SCALARS:

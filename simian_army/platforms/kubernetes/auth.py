@@ -32,7 +32,7 @@ _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 def login(settings: ClusterSettings) -> Session:
-    """Read the credentials that the settings name and create the connection pool. Nothing is connected yet.
+    """Load the configured credentials and create the connection pool, without connecting yet.
 
     Raises:
         ConfigError: the context or URL is missing or unusable.
@@ -46,11 +46,11 @@ def login(settings: ClusterSettings) -> Session:
         try:
             return open_session(service_account_access(_SERVICE_ACCOUNT, os.environ))
         except (OSError, ValueError) as error:
-            raise _mistake(f"in-cluster cannot be used: {error}", "run in a pod, or set another context") from error
+            raise _mistake(f"in-cluster cannot be used: {error}", "run in a pod, or use another context") from error
     path = os.environ.get("KUBECONFIG") or "~/.kube/config"
     files = [file for name in path.split(os.pathsep) if name and (file := Path(name).expanduser()).exists()]
     if not files:
-        raise _mistake(f"there is no kubeconfig {path}", "log in to your cluster, or set KUBECONFIG")
+        raise _mistake(f"there is no kubeconfig at {path}", "log in to your cluster, or set KUBECONFIG")
     known = "known: none"
     try:
         kubeconfig = read_kubeconfig(files)
@@ -74,7 +74,7 @@ def _mistake(problem: str, hint: str) -> ConfigError:
 
 
 def context_access(context: Context, clock: Clock, timeout: float) -> Access:
-    """Return a context's server and credentials. An exec plugin is allowed three times the request ``timeout``.
+    """Return a context's server and credentials. An exec plugin may take three times the request ``timeout``.
 
     Raises:
         OSError, ValueError: a kubeconfig entry cannot be used.
@@ -153,7 +153,7 @@ def _token_file(path: Path) -> Callable[[], str]:
 def find_proxy(server: str, configured: str = "") -> str:
     """Return the proxy URL from the configuration, or else from the environment; empty if there is none.
 
-    As in kubectl, the environment applies only to remote servers that are not listed in ``NO_PROXY``.
+    As in kubectl, a proxy from the environment is used only for remote servers that are not listed in ``NO_PROXY``.
     """
     if configured:
         return configured
@@ -205,7 +205,7 @@ def official_access(path: str, context: Context, timeout: float) -> Access:
     provider = context.user.auth_provider
     if provider and not configuration.api_key.get("BearerToken"):  # the client only logs its error
         problem = f"{provider.get('name')} (auth-provider) returned no credentials"
-        hint = f"log in again, or run `kubectl --context {quote(context.name)} version` to see its error"
+        hint = f"log in again, or run `kubectl --context {quote(context.name)} version` to see the provider's error"
         raise PlatformError(f"kubernetes: context {context.name!r}: {problem}: {hint}")
     thread = TimeLimited(timeout)  # a single thread, so that refreshes never overlap
     return Access(
@@ -224,7 +224,7 @@ def official_access(path: str, context: Context, timeout: float) -> Access:
 
 
 def limit_time(thread: TimeLimited, what: str, work: Callable[[], T]) -> T:
-    """Call ``work`` with a timeout, for requests and subprocesses that have none of their own.
+    """Call ``work`` with a timeout, for requests and subprocesses that have no timeout of their own.
 
     Raises:
         PlatformError: the call timed out.

@@ -64,7 +64,7 @@ def evict_pods(
 
     answers = send_all(send, pods, may_send)
     unsent = Refused(
-        "not sent: time was up, the lease was about to end, the fleet was halted, or a blackout had started"
+        "not sent: time ran out, the lease was about to end, the fleet was halted, or a blackout had started"
     )
     return [unsent if answer is None else answer if isinstance(answer, SimianError) else None for answer in answers]
 
@@ -72,7 +72,7 @@ def evict_pods(
 def send_all(
     act: Callable[[T], U], items: Sequence[T], may_send: Callable[[], bool], at_once: int = AT_ONCE
 ) -> list[U | SimianError | None]:
-    """Call ``act`` once for each item, in parallel. Return its result or error; None if ``may_send`` was False."""
+    """Call ``act`` once for each item, in parallel. Return each result or error, or None if ``may_send`` was False."""
 
     def send(item: T) -> U | SimianError | None:
         try:

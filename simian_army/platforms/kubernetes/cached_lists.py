@@ -23,7 +23,7 @@ Objects: TypeAlias = Sequence[dict[str, Any]] | PlatformError
 class CachedLists(Struct):
     """A thread-safe cache of object lists, by kind and namespace.
 
-    Lists are cached for 30 s. So are errors, because waiting again for an unresponsive server would delay every check.
+    Lists are cached for 30 s. Errors are cached too, so that an unresponsive server does not delay every check.
     """
 
     lists: ObjectLists

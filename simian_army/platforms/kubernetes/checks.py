@@ -41,8 +41,8 @@ _WITHOUT = {
     "events": "faults are not announced with Kubernetes Events",
     "pods": "results cannot show how an evicted pod ended",
     "services": "the callers of an affected Service are not watched, and `traffic: true` measures nothing",
-    "configmaps": "callers that name a Service only in a ConfigMap are not watched",
-    "get configmaps": "a rollback cannot check that the ConfigMaps it requires still exist",
+    "configmaps": "callers whose only reference to a Service is in a ConfigMap are not watched",
+    "get configmaps": "a rollback cannot check that the ConfigMaps used by the earlier revision still exist",
 }
 """The features that are lost without the optional permissions on each resource."""
 
@@ -81,7 +81,7 @@ class Checks(Value):
         return False
 
     def optional_kinds(self, selectors: Iterable[Selector]) -> Iterator[Evidence]:
-        """Report whether each selected custom resource is installed. The check fails only if none of them is."""
+        """Report whether each selected custom resource is installed. The check fails only if all are missing."""
         selected = dict.fromkeys(KINDS.get(selector.kind) for selector in selectors)
         kinds = [kind for kind in selected if kind and kind.optional]
         missing = [kind for kind in kinds if not self._is_installed(kind)]
@@ -92,7 +92,7 @@ class Checks(Value):
             elif len(missing) < len(kinds):
                 yield Evidence(holds=True, detail=f"{name} are not installed, so no monkey can target them")
             else:
-                fix = "no monkey can target them; install them, or choose another fault"
+                fix = "no monkey can target them; install their CRD, or choose another fault"
                 yield Evidence(holds=False, detail=f"{name} are not installed: {fix}")
 
     def _is_installed(self, kind: Kind) -> bool:

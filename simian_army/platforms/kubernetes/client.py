@@ -81,8 +81,8 @@ class KubernetesClient:
     def read(self, call: Call, started: Started | None = None) -> bytes:
         """Return the body of a successful response, retrying while the server is unreachable or overloaded.
 
-        An overloaded server specifies when to retry. The call fails immediately if that is more than ``timeout``
-        seconds away for a list, or ``QUICK`` seconds for any other read.
+        An overloaded server specifies how long to wait before retrying. The call fails immediately if that delay
+        exceeds ``timeout`` seconds for a list, or ``QUICK`` seconds for any other read.
 
         Raises:
             Forbidden, Gone, PlatformError: the last attempt failed.
@@ -116,7 +116,7 @@ class KubernetesClient:
         return self._successful_body(call, self._exchange(call))
 
     def stream(self, call: Call, seconds: float) -> Iterator[bytes]:
-        """Yield the lines of a response as they arrive. The server must close it within ``seconds``.
+        """Yield the lines of a response as they arrive. The server must end the response within ``seconds``.
 
         Raises:
             Forbidden, PlatformError: the request failed, or the response was interrupted.
@@ -190,7 +190,7 @@ class KubernetesClient:
         except OSError as error:
             raise self._no_answer(call, error) from error
         except ValueError:  # the error message and traceback would contain the token
-            problem = "not sent: the credentials of this context cannot be sent in a header"
+            problem = "not sent: the credentials of this context cannot be sent in an HTTP header"
             raise PlatformError(f"{self.host}: {call}: {problem}") from None
 
     def _read_whole(self, response: HTTPResponse, deadline: float, started: Started | None) -> bytes:

@@ -77,7 +77,7 @@ class Access(Value):
 class Session(Value):
     """A connection pool for one API server. ``authorize`` returns the authentication headers; names may repeat.
 
-    ``authority`` is the SHA-256 fingerprint of the CA bundle that the connections trust; empty if none is named.
+    ``authority`` is the SHA-256 fingerprint of the CA bundle that the connections trust; empty if none is configured.
     """
 
     host: str
@@ -116,7 +116,7 @@ def _fingerprint(tls: ssl.SSLContext) -> str:
 
 
 def _make_context(tls: Tls) -> ssl.SSLContext:
-    """Return an SSL context to share between all connections, so that the files are read only once."""
+    """Return an SSL context for all connections to share, so that the certificate files are read only once."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.set_alpn_protocols(["http/1.1"])
     if not tls.verify:
@@ -256,7 +256,7 @@ class Connections:
     def open_socket(self, timeout: float, *, is_forwarded: bool = False) -> socket.socket:
         """Open a socket to the server. The caller closes the socket.
 
-        With ``is_forwarded``, the socket leads only to the proxy, which forwards each request to the server.
+        With ``is_forwarded``, the socket connects to the proxy instead, which forwards each request to the server.
 
         Raises:
             NotSentError: the server or proxy is unreachable.

@@ -1,4 +1,4 @@
-"""Look up the API path of a kind by its name, using the discovery API."""
+"""Use the discovery API to look up a kind's API path from its name."""
 
 from __future__ import annotations
 
@@ -44,7 +44,9 @@ class Catalog(Struct):
             return known
 
     def serves(self, kind: Kind) -> bool:
-        """Return whether a kind is installed. Its API group is not enough: Argo CD and Argo Rollouts share one.
+        """Return whether a kind is installed.
+
+        Checking for its API group is not enough, because Argo CD and Argo Rollouts share a group.
 
         Raises:
             Forbidden, PlatformError: the discovery API cannot be read.

@@ -46,8 +46,8 @@ class Budget(Value):
 class Budgets(Value):
     """PodDisruptionBudgets, indexed by namespace and ``label``.
 
-    Without the index, matching thousands of budgets against each workload would take seconds. A namespace that is
-    missing from ``known`` could not be read.
+    Without the index, matching thousands of budgets against each workload would take seconds. If a namespace is
+    missing from ``known``, its budgets could not be read.
     """
 
     known: Mapping[str, Mapping[Label | None, Sequence[Budget]]]
@@ -97,7 +97,7 @@ def _parse_budget(entry: Entry) -> Budget:
 
 
 def healthy_pods_needed(budget: Json, pods: int) -> int:
-    """Return how many pods a budget's spec requires to stay healthy. Percentages are rounded up.
+    """Return how many pods must stay healthy according to a budget's spec. Percentages are rounded up.
 
     Raises:
         ValueError: the spec has no valid limit.
@@ -140,7 +140,7 @@ class LimitedWorkload(Value):
 
 
 class Limit(Value):
-    """The PodDisruptionBudgets or autoscalers in a namespace, or the reason that they could not be listed."""
+    """The PodDisruptionBudgets or autoscalers in a namespace, or the reason why they could not be listed."""
 
     kind: str
     found: Sequence[Json] = ()
@@ -153,7 +153,7 @@ def list_limits(lists: ObjectLists, scope: str, kinds: Sequence[str]) -> list[Li
 
 
 def floors(limits: Sequence[Limit], workload: LimitedWorkload, ready: int | None) -> tuple[Floor, ...]:
-    """Return how many more of a workload's pods each budget and autoscaler allows to be disrupted.
+    """Return how many more pods the workload may lose under each budget and autoscaler.
 
     ``ready`` is the workload's current number of ready pods, or None if unknown.
     """
@@ -161,7 +161,7 @@ def floors(limits: Sequence[Limit], workload: LimitedWorkload, ready: int | None
     for limit in limits:
         if limit.problem:
             kind = FLOORS[limit.kind].name
-            fix = Fix("other", "fix the reported problem, so that the agent can list these objects")
+            fix = Fix("other", "fix the error so that the agent can list these objects")
             result.append(Floor(kind, None, f"{kind}s cannot be read: {limit.problem}", fix))
             continue
         result += (
@@ -195,7 +195,7 @@ def _budgets(found: Sequence[Json], workload: LimitedWorkload, ready: int | None
     names = " and ".join(name for name, _ in selecting)
     reason = "the eviction API refuses a pod with more than one PodDisruptionBudget"
     fix = Fix("other", f"change the selectors so that only one of {names} matches the pod")
-    return [Floor(names, 0, f"{names}: all of them select the pod, and {reason}", fix)]
+    return [Floor(names, 0, f"{names}: each of these budgets selects the pod, and {reason}", fix)]
 
 
 def _selects(budget: Json, workload: LimitedWorkload) -> bool:
@@ -225,7 +225,7 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
     expected = at(budget, "status.expectedPods")
     if ready is not None and ready < healthy and isinstance(expected, int) and expected <= workload.wanted:
         # The budget selects only this workload's pods, and its controller has not noticed yet that some are gone.
-        return Floor(name, min(allowed, ready - needed), f"{detail}, of which only {ready} are ready now")
+        return Floor(name, min(allowed, ready - needed), f"{detail}, but only {ready} are ready now")
     return Floor(name, allowed, detail, _fix_for(budget, expected, workload))
 
 
@@ -240,9 +240,9 @@ def _fix_for(budget: Json, pods: object, workload: LimitedWorkload) -> Fix | Non
     except ValueError:
         return None
     name, change = str(at(budget, "metadata.name")), {"spec": {"minAvailable": None, "maxUnavailable": 1}}
-    text = f"set maxUnavailable: 1 in PodDisruptionBudget {workload.scope}/{name}, which never allows an eviction"
+    text = f"set maxUnavailable: 1 in PodDisruptionBudget {workload.scope}/{name} (it currently blocks every eviction)"
     if pods == 1:
-        return Fix("other", f"{text}, if its only pod may be replaced at any time")
+        return Fix("other", f"{text}, provided that the workload's only pod can be replaced at any time")
     template = "patch poddisruptionbudget {} --namespace {} --type merge --patch {}"
     return Fix("command", text, value=kubectl(template, name, workload.scope, json.dumps(change)))
 

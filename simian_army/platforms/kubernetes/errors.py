@@ -128,7 +128,7 @@ def _throttled(call: Call, message: str, status: _ErrorStatus) -> SimianError:
         return PlatformError(f"{message}: the API server is overloaded")
     causes = "; ".join(str(cause.get("message")) for cause in status.causes if cause.get("message"))
     if call.sub == "eviction" and causes:
-        return Refused(f"its PodDisruptionBudget does not allow it (429): {causes}")
+        return Refused(f"its PodDisruptionBudget does not allow the eviction (429): {causes}")
     return Refused(f"{message} ({causes})" if causes else message)
 
 

@@ -58,7 +58,7 @@ def _connect(client: KubernetesClient, call: Call) -> WebSocket:
 
 
 def _read_status(client: KubernetesClient, call: Call, socket: WebSocket, deadline: float) -> bytes:
-    """Return the message on the error channel, which comes last; empty if the connection ends without one."""
+    """Return the final status message from the error channel; empty if the connection ends without one."""
     while (remaining := deadline - client.clock.monotonic()) > 0:
         socket.settimeout(remaining)
         try:

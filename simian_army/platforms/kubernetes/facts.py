@@ -33,8 +33,8 @@ def facts_of(kind: str, obj: Json) -> dict[str, Any]:
 
     - pod: ``phase``, ``node``, ``ready``, ``terminating``, ``mirror``.
     - node: ``unschedulable``, ``ready``.
-    - others: ``generation``, and if the spec has them ``replicas``, ``selects`` (a label query for its pods) and
-      ``at_once`` (how many pods a rollout removes before others are ready).
+    - other kinds: ``generation`` and, if the spec defines them, ``replicas``, ``selects`` (a label query for its pods)
+      and ``at_once`` (how many pods a rollout removes before their replacements are ready).
     """
     facts: dict[str, Any] = {"resourceVersion": str(at(obj, "metadata.resourceVersion") or "")}
     if kind == "pod":

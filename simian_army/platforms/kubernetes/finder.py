@@ -60,7 +60,7 @@ def find_node_names(lists: ObjectLists, places: Stands) -> tuple[str, ...]:
 
 
 def split_by_node(selector: Selector, nodes: Sequence[str]) -> list[Selector]:
-    """Return one selector per node for its running pods, because a field selector cannot match a set of values."""
+    """Return one selector for the running pods of each node, because field selectors cannot match a set of values."""
     fields = tuple(field for field in selector.fields if field[0] != ON_NODE)
     phase = () if any(name == RUNNING[0] for name, _ in fields) else (RUNNING,)
     return [replace(selector, fields=(*fields, *phase, (ON_NODE, node))) for node in nodes]
@@ -97,10 +97,10 @@ class Finder(Value):
     def find(self, selector: Selector) -> list[Target]:
         """Return all objects that match, as targets.
 
-        Normally only running pods that are not being deleted are returned. A selector that names nodes, or a ConfigMap
-        or Secret that pods use, describes a fault's blast radius instead: it returns pods in any phase and, for nodes,
-        from every namespace. With ``placement``, only nodes and running pods are found. Pods that we created for a
-        fault have the fact ``made``.
+        Normally only running pods that are not being deleted are returned. The exception is a selector that names
+        nodes, or a ConfigMap or Secret that pods use. Because it describes a fault's blast radius, it matches pods in
+        any phase and, if it names nodes, in every namespace. With ``placement``, only nodes and running pods are found.
+        Pods that we created for a fault have the fact ``made``.
 
         Raises:
             PlatformError: the kind is unknown, or a list is not complete.
@@ -257,7 +257,7 @@ OURS = "simian-army/"
 
 
 def read_namespaces(lists: ObjectLists, names: Collection[str]) -> Mapping[str, Json]:
-    """Return the uid of each of these namespaces, and the annotations that begin with ``simian-army/``.
+    """Return each namespace's uid and its annotations that begin with ``simian-army/``.
 
     Unreadable namespaces are omitted, because the result is used only for advice.
     """

@@ -28,7 +28,7 @@ PAGE_SIZE = 50
 class GameDayObject(Value):
     """An unvalidated GameDay object.
 
-    ``version`` is its resourceVersion, and ``order`` is the value of the annotation that sends it commands.
+    ``version`` is its resourceVersion, and ``order`` is the value of its command annotation.
     """
 
     namespace: str

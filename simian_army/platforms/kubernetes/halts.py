@@ -47,7 +47,7 @@ class HaltAnnotations(Value):
     """Reads and writes the annotations that halt the fleet. Reads are not retried, because callers poll.
 
     A halt's author and time come from the annotation's field manager, such as ``kubectl-annotate``. If
-    ``confined`` is given, only these namespaces are read, one by one.
+    ``confined`` is given, only the namespaces that it lists are read, one by one.
 
     Raises (every method): Forbidden, PlatformError.
     """

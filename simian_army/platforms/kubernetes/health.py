@@ -25,7 +25,7 @@ AT_REST = frozenset({"NewReplicaSetAvailable", "DeploymentPaused"})
 
 
 def motion(kind: str, workload: Json) -> str:
-    """Describe what is changing on a workload, such as a rollout; empty if nothing is."""
+    """Describe any change in progress on a workload, such as a rollout; empty if there is none."""
     if at(workload, "metadata.deletionTimestamp"):
         return "the workload is being deleted"
     generation, observed = at(workload, "metadata.generation"), _number(workload, "status.observedGeneration")
@@ -43,7 +43,7 @@ def _deployment(workload: Json) -> str:
     found = conditions if isinstance(conditions, list) else []
     reasons = [str(c.get("reason")) for c in found if isinstance(c, dict) and c.get("type") == "Progressing"]
     moving = [reason for reason in reasons if reason not in AT_REST]
-    return f"a rollout is in progress: Progressing is {moving[0]}" if moving else ""
+    return f"a rollout is in progress: the Progressing condition reports {moving[0]}" if moving else ""
 
 
 def _statefulset(workload: Json) -> str:
@@ -178,7 +178,7 @@ def _health(finder: Finder, group: Group, workload: Json) -> Health:
 
 
 def count_ready(group: Group, workload: Json, find_ready: Callable[[str, str], frozenset[str]]) -> Health:
-    """Return a workload's health, by comparing its ready pods with its desired count.
+    """Determine a workload's health by comparing its ready pods with its desired count.
 
     ``find_ready`` takes the workload's UID and label selector, and returns the UIDs of its ready pods.
     """
@@ -210,7 +210,7 @@ def count_ready(group: Group, workload: Json, find_ready: Callable[[str, str], f
 
 
 def job_health(group: Group, job: Json) -> Health:
-    """Return the health of a Job that is itself the target. It serves no requests, but must keep running."""
+    """Return the health of a Job that is itself the target. A Job serves no requests, but must keep running."""
     status = job.get("status") or {}
     conditions = {
         condition.get("type"): condition

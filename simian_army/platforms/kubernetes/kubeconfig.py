@@ -53,7 +53,7 @@ class ExecPlugin(Value, rename="camel"):
 
 
 class User(Value, rename="kebab"):
-    """A kubeconfig user: the identity that requests are sent as. Paths are relative to ``folder``."""
+    """A kubeconfig user: the identity used for requests. Paths are relative to ``folder``."""
 
     folder: str
     token: str = ""
@@ -161,7 +161,7 @@ def impersonation_headers(user: User) -> tuple[Header, ...]:
     """Return the headers that impersonate the user named by ``as``.
 
     Raises:
-        ValueError: there is a group, uid or extra, but no user to impersonate.
+        ValueError: a group, uid or extra field is set, but there is no user to impersonate.
     """
     if not user.impersonated:
         more = {"as-uid": user.as_uid, "as-groups": user.as_groups, "as-user-extra": user.as_user_extra}

@@ -102,7 +102,7 @@ class ReadWarnings(msgspec.Struct):
 
 @dataclass(slots=True)
 class ObjectLists:
-    """Lists objects from one API server. ``unreadable`` counts the objects that could not be parsed so far.
+    """Lists objects from one API server. ``unreadable`` is a running count of objects that could not be parsed.
 
     Up to ``separate`` namespaces are listed individually; beyond that, one cluster-wide list is used.
     """
@@ -127,7 +127,8 @@ class ObjectLists:
     ) -> list[T]:
         """Return the result of ``keep`` for each object, omitting None results.
 
-        Only one page of complete objects is in memory at a time. An optional kind that is not installed has no objects.
+        Only one page of complete objects is in memory at a time. If an optional kind is not installed, the result is
+        empty.
 
         ``whole`` is the decoder. A TypedDict decoder skips all fields that it does not declare, which is much faster.
 

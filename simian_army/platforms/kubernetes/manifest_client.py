@@ -1,4 +1,4 @@
-"""Serve reads from manifests, as an API server would after they were applied and its controllers had settled."""
+"""Serve reads from manifests, as if they had been applied to a cluster whose controllers had then settled."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def _made_by_keda(scaled: Json) -> Json:
 
 
 def _scaled(objects: Sequence[Json]) -> list[Json]:
-    """Return the objects scaled up to their autoscalers' minimum. Autoscalers ignore workloads with zero replicas."""
+    """Return the objects, scaled up to their autoscalers' minimum. Autoscalers ignore workloads with zero replicas."""
     least = {scaled_by(obj): at(obj, "spec.minReplicas") for obj in objects if obj.get("kind") == AUTOSCALER.name}
     keys = [(str(at(obj, "metadata.namespace")), str(obj.get("kind")), at(obj, "metadata.name")) for obj in objects]
     return [

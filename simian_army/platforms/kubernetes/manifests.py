@@ -96,7 +96,7 @@ class Placed(Value):
 
 
 def split_into_clusters(objects: Sequence[tuple[str, Hashable]]) -> list[list[int]]:
-    """Group manifest objects by the cluster that they appear to be for, and return the indexes in each group.
+    """Group manifest objects by the cluster that they seem intended for, and return the indexes in each group.
 
     ``objects`` has one ``(file, identity)`` pair per object.
 

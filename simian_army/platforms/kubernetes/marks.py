@@ -18,7 +18,7 @@ _LABEL = "/metadata/labels/" + marks.LABEL.replace("/", "~1")
 
 
 def add_mark(obj: Json, mark: Mark) -> list[Json]:
-    """Return the JSON Patch operations that mark an object. They fail if it has changed since it was read.
+    """Return the JSON Patch operations that mark an object. They fail if the object has changed since it was read.
 
     Raises:
         Refused: the object is already marked.
@@ -37,7 +37,7 @@ def add_mark(obj: Json, mark: Mark) -> list[Json]:
 
 
 def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda _: True) -> list[Json]:
-    """Return the JSON Patch operations that remove the mark of a run; empty if the object does not have it.
+    """Return the JSON Patch operations that remove the mark of a run; empty if the object has no such mark.
 
     A damaged mark is removed too. A mark from another run is left in place if ``genuine`` confirms that its signature
     is valid for this object.
@@ -73,7 +73,7 @@ def is_created_by_us(key: bytes, fleet: str, meta: Meta) -> bool:
 
 
 def object_place(kind: str, scope: str, name: str) -> str:
-    """Return ``kind/scope/name``, which identifies an object that a fault created in the fault's undo data."""
+    """Return ``kind/scope/name``, which a fault's undo data uses to identify an object that the fault created."""
     return f"{kind}/{scope}/{name}"
 
 

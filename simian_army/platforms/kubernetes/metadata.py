@@ -82,7 +82,7 @@ class _RawList(Struct, gc=False):
 
 
 class Page(Struct, gc=False):
-    """A page of a list: the objects, the names of those that cannot be parsed, and the position of the next page."""
+    """A page of a list: the objects, the names of any that cannot be parsed, and the token for the next page."""
 
     entries: list[Entry]
     unreadable: list[str]

@@ -164,8 +164,8 @@ class NodeNeeds(Value):
 class Nodes(Struct):
     """All nodes of a cluster.
 
-    Eligible nodes are computed once per set of scheduling requirements, because there may be thousands of both nodes
-    and workloads.
+    Eligible nodes are computed once per set of scheduling requirements, because a cluster may have thousands of
+    nodes and thousands of workloads.
     """
 
     every: Sequence[Node]

@@ -51,7 +51,7 @@ class OwnLease(Value):
         self.client.act(Call("create", LEASE, namespace, body=lease))
 
     def replace_lease(self, lease: Json) -> dict[str, Any]:
-        """Replace a Lease if uid and resourceVersion are unchanged, and return the new one.
+        """Replace a Lease if its uid and resourceVersion are unchanged, and return the updated Lease.
 
         Raises:
             Conflict, Gone: the Lease was changed or deleted, and nothing was replaced.
@@ -80,7 +80,7 @@ class OwnObjects(Value):
         HaltAnnotations(self.lists.client).set(namespace, name, reason)
 
     def find_deployment(self, namespace: str, name: str) -> str:
-        """Return a Deployment's name, or its name in earlier Helm chart versions if it exists only under that name."""
+        """Return a Deployment's name, falling back to the name from earlier chart versions if only that one exists."""
         older_names = [name.removesuffix(end) + older for older, end in OBJECTS.items() if name.endswith(f"-{end}")]
         for candidate in (name, *older_names):
             try:

@@ -22,7 +22,7 @@ _MAX_OWNERS = 8
 
 
 class Owner(Value):
-    """An object's owner. ``labels`` is None if it could not be read, and ``above`` refers to the owner's own owner."""
+    """An object's owner. ``labels`` is None if the owner is unreadable, and ``above`` refers to the next owner up."""
 
     ref: OwnerRef
     labels: Mapping[str, str] | None
@@ -44,7 +44,7 @@ class Family(Value):
 class Owners(Struct):
     """A cache of owners and namespaces. Create a new one for each search, so that labels are never stale.
 
-    ``wide`` allows cluster-wide lists. Leave it off if the agent may have only namespaced permissions.
+    ``wide`` allows cluster-wide lists. Leave it false if the agent might have only namespaced permissions.
     """
 
     bulk: MetadataLists

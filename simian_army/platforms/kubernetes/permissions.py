@@ -8,7 +8,7 @@ as data (``files/rights.json``), because its templates cannot run this code. Tes
 check with the audit log of a real API server that no permission is missing or unused. The exception is ``create`` on
 ``pods/exec``: the server checks it before running a command, but it never appears in that log.
 
-Simian Army always searches for nodes and pods with fault marks, because an earlier configuration may have left some.
+Simian Army always searches nodes and pods for fault marks, because an earlier configuration may have left marks behind.
 The fleet key needs no permission: the chart passes it in an environment variable, because a mounted Secret is readable
 by its group.
 """
@@ -55,7 +55,7 @@ class PermissionNeeds(Value):
     """The features of a configuration that determine its permissions in one cluster.
 
     - ``namespaces``: patterns of the configured namespaces.
-    - ``kinds``: the faults that its monkeys may inject; ``finds``: what they search for.
+    - ``kinds``: the faults that the monkeys may inject; ``finds``: the selectors that they use to find targets.
     - ``floors``: whether guards read PodDisruptionBudgets (``pdb``) and autoscalers (``hpa``).
     - ``webhooks``: whether guards read which Services the API server itself calls.
     - ``pressure``: whether guards read node conditions.
@@ -68,7 +68,7 @@ class PermissionNeeds(Value):
     - ``game_days``: whether GameDay objects are read.
     - ``exec``: whether faults may run commands in containers.
     - ``callers``: whether the callers of affected Services are watched; ``search_configmaps``: whether ConfigMaps are
-      also searched to find callers. Faults continue without these permissions.
+      also searched to find callers. Faults still run if these permissions are missing.
     - ``own``: the names of Simian Army's own objects.
     - ``owners``: group and resource of custom resources that own workloads.
     """
@@ -202,9 +202,9 @@ class PermissionRow(Value):
     ``where`` is one of:
 
     - ``near``: the configured namespaces.
-    - ``around``: the configured namespaces, or all if a fault may reach pods of any namespace.
-    - ``stopped``: the configured namespaces, or all if a fault may stop pods of any namespace.
-    - ``cluster``: no namespace.
+    - ``around``: the configured namespaces, or all namespaces if a fault may affect pods anywhere in the cluster.
+    - ``stopped``: the configured namespaces, or all namespaces if a fault may stop pods anywhere in the cluster.
+    - ``cluster``: cluster-wide.
     - ``lease``, ``halt``, ``records``, ``home``: the namespaces of our own objects.
 
     ``names`` restricts the permissions to named objects: our own objects, the configured ``namespaces``, or
@@ -221,7 +221,7 @@ class PermissionRow(Value):
 
 
 def _makers() -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield each API group with kinds that create pods, and the plurals of these kinds."""
+    """Yield each API group that has pod-creating kinds, together with the plural names of those kinds."""
     kinds = [kind for name, kind in KINDS.items() if name in MAKERS]
     for group in dict.fromkeys(kind.group for kind in kinds):
         yield group, tuple(kind.plural for kind in kinds if kind.group == group)

@@ -183,7 +183,7 @@ class Kubernetes(Value):
         address, call = self._address(), Call("get", NAMESPACE, name="kube-system", partial=True)
         meta = parse_metadata(decode_object(self.client.host, call, self.client.read(call)))
         if meta is None:
-            raise PlatformError(f"{self.client.host}: {call}: the namespace has no uid, which identifies the cluster")
+            raise PlatformError(f"{self.client.host}: {call}: cannot identify the cluster: the namespace has no uid")
         self._known_uids[address] = meta.uid
         return (replace(address, id=meta.uid),)
 

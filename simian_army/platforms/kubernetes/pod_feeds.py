@@ -1,7 +1,7 @@
 """Follow the pods of workloads with watches, which are filtered at the server and shared between workloads.
 
 Only a watch shows how an evicted pod ended: the kubelet deletes the pod right after it has written the final status.
-Without the permission to watch, the pods are listed every two seconds.
+If the watch permission is missing, the pods are listed every two seconds instead.
 """
 
 from __future__ import annotations
@@ -207,7 +207,7 @@ _UNKNOWN_OWNER = Target("", "", "", "", "", "", None, {})
 
 
 def _state(entry: Entry) -> PodState:
-    """Extract a pod's state with its owner left unknown, so that a long list need not hold complete pods in memory."""
+    """Extract a pod's state, so that a long list need not hold complete pods in memory. The owner is left unknown."""
     return pod_state(_UNKNOWN_OWNER, entry.whole or {})
 
 

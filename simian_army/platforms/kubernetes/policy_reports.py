@@ -92,7 +92,7 @@ class PolicyReports(Value):
             self._send([Call("delete", kind, found.namespace, found.name) for found in entries])
 
     def _read(self, kind: Kind, wanted: Mapping[Place, Json]) -> dict[Place, _Present]:
-        """Return our existing reports, compared with their desired content."""
+        """Return our existing reports, noting whether each one matches its desired content."""
 
         def compare(entry: Entry) -> tuple[Place, _Present]:
             place = entry.metadata.namespace, entry.metadata.name
@@ -151,7 +151,7 @@ def _content(report: Json) -> dict[str, Any]:
 
 
 def _reports(kind: Kind, fleet: str, monkey: str, findings: Iterable[Finding]) -> Iterator[Json]:
-    """Yield a report for each object in a namespace that has findings."""
+    """Yield a report for each namespaced object that has findings."""
     by_target = defaultdict[str, list[Finding]](list)
     for finding in findings:
         if finding.target.platform == "kubernetes" and finding.target.scope:

@@ -68,7 +68,7 @@ class PolicyResults(Struct):
         """Return the policy violations in a namespace. The result may include other namespaces too.
 
         Raises:
-            Forbidden, PlatformError: a report cannot be read, or the cluster serves none.
+            Forbidden, PlatformError: a report cannot be read, or the cluster serves no policy report API.
         """
         is_wide = Scopes((self.finder.namespaces,)).exact() is None
         scope, clock = "" if is_wide else namespace, self.finder.lists.client.clock

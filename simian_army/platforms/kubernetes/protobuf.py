@@ -101,7 +101,7 @@ def parse_protobuf_page(host: str, call: Call, body: bytes, decoder: MetadataDec
 class MetadataDecoder:
     """Decodes the metadata of many objects.
 
-    Values that they have in common, such as the labels of a workload's pods, are decoded once and shared.
+    Values that objects have in common, such as the labels of a workload's pods, are decoded once and shared.
     """
 
     def __init__(self, forms: MetadataParser = PLAIN) -> None:
@@ -128,7 +128,7 @@ class MetadataDecoder:
         repeated = self._repeated_fields(data, at, end)
         name, uid = fields[_NAME], fields[_UID]
         if not 0 < len(name) <= MAX_NAME or not uid:
-            raise ValueError("an object has no UID or no valid name")
+            raise ValueError("an object lacks a UID or a valid name")
         meta = Meta(
             name.decode(),
             uid.decode(),
@@ -231,7 +231,7 @@ def _expect_integer(key: int) -> None:
 
 
 def _integer(data: bytes, at: int) -> tuple[int, int]:
-    """Return the varint at a position, and the position after it. Each byte has seven bits, the lowest first."""
+    """Return the varint at a position, and the position after it. Each byte holds seven bits, low bits first."""
     value, shift = data[at] & 127, 7
     while data[at] > 127:
         at += 1

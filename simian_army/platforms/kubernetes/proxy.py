@@ -22,7 +22,7 @@ class Proxy:
         """Parse a proxy URL. ``tls`` holds the API server's TLS settings, which also apply to the proxy, as in kubectl.
 
         Raises:
-            ValueError: the URL cannot be used. The message does not show it, since it may have a password.
+            ValueError: the URL cannot be used. The message omits the URL, which may contain a password.
         """
         url = url if "://" in url else f"http://{url}"
         try:
@@ -32,14 +32,14 @@ class Proxy:
         except (ValueError, KeyError):
             self._address = "", 0
         if not self._address[0]:
-            raise ValueError(f"its proxy URL is invalid; use SCHEME://HOST:PORT, with {', '.join(PORTS)}")
+            raise ValueError(f"its proxy URL is invalid; use SCHEME://HOST:PORT (schemes: {', '.join(PORTS)})")
         self.is_socks = self._url.scheme.startswith("socks")
         login = f"{unquote(self._url.username or '')}:{unquote(self._url.password or '')}"
         self.headers = (("Proxy-Authorization", f"Basic {b64encode(login.encode()).decode()}"),) if login != ":" else ()
         self._tls = tls
 
     def __str__(self) -> str:
-        """Return the URL without user and password."""
+        """Return the URL without its user name and password."""
         return f"{self._url.scheme}://{_join(*self._address)}"
 
     def connect(self, timeout: float, server: tuple[str, int] | None = None) -> socket.socket:

@@ -52,7 +52,7 @@ def find_ready_pods(lists: ObjectLists, scope: str, labels: str = "") -> list[Re
 
 
 def list_ready_pods(lists: ObjectLists, scope: str) -> Mapping[str, Sequence[ReadyPod]]:
-    """Return the ready pods, keyed by the UID of their controller and also by that of their Deployment.
+    """Return the ready pods, keyed both by their controller's UID and by their Deployment's UID.
 
     An empty ``scope`` means all namespaces.
 

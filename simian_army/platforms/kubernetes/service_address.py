@@ -48,7 +48,7 @@ def workload_of(target: Target) -> tuple[str, str] | None:
 
 
 def find_address(cluster: Kubernetes, target: Target) -> ServiceAddress | Reason:
-    """Return the Service address at which clients reach the target's workload, or the reason that there is none."""
+    """Return the Service address at which clients reach the target's workload, or the reason why there is none."""
     owner = workload_of(target)
     try:
         workload = cluster.find_by_name(owner[0], target.scope, owner[1]) if owner else None
@@ -59,19 +59,19 @@ def find_address(cluster: Kubernetes, target: Target) -> ServiceAddress | Reason
 
 
 def address_of(workload: Json, services: Iterable[Json]) -> ServiceAddress | Reason:
-    """Return the address of the best Service for a workload, out of the ``services`` in its namespace."""
+    """Return the address of the best Service for a workload, chosen from the ``services`` in its namespace."""
     # The template's labels: a Service that selects one pod of a StatefulSet is meant to fail with that pod.
     for service in ranked_services(services, pod_labels("deployment", workload) or {}, workload):
         if (ip := _cluster_ip(service)) and (port := next(_ports(service), None)):
             path = annotated_path(workload, service)
             if path and not is_path(path):
-                return Reason(Code.INVALID_PATH, f"the annotation {REQUEST} must be only a path, such as /products")
+                return Reason(Code.INVALID_PATH, f"the annotation {REQUEST} must be a plain path, such as /products")
             return ServiceAddress(f"{at(service, 'metadata.namespace')}/{_name(service)}", ip, port, path)
     return Reason(Code.NO_SERVICE, "no Service with a cluster IP and a TCP port selects its pods")
 
 
 def ranked_services(services: Iterable[Json], labels: Mapping[str, str], workload: Json) -> list[Json]:
-    """Return the Services that select these pod labels: an annotated one first, then one named like the workload."""
+    """Return the Services that select these pod labels: annotated ones first, then the one with the workload's name."""
     name, selecting = at(workload, "metadata.name"), selecting_services(services, labels)
     return sorted(selecting, key=lambda each: (_path_of(each) is None, _name(each) != name, _name(each)))
 

@@ -1,4 +1,4 @@
-"""Determine, without API requests, which Services a workload refers to and which select its pods."""
+"""Determine, without API requests, which Services a workload refers to and which ones select its pods."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def _texts(pod: Json, config_maps: Mapping[str, Json]) -> Iterator[object]:
 
 
 def _hosts(text: str) -> Iterator[str]:
-    """Yield the hosts in a text: whole words and the hosts of URLs, but no key, scheme, user, password or path."""
+    """Yield possible host names in the text: whole words and URL hosts, but not keys, schemes, credentials or paths."""
     for assignment in _WORD.findall(text):
         word = address = _KEYS.sub("", assignment)
         if "://" in word:

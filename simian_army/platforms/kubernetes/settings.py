@@ -39,14 +39,14 @@ class OwnNames(Value):
 
 
 class ObjectDefaults(Value):
-    """Metadata added to every object that we create. ``pull_secrets`` names the image pull Secrets for its pods."""
+    """Metadata added to every object that we create. ``pull_secrets`` names the image pull Secrets for our pods."""
 
     labels: Mapping[str, str] = field(default_factory=dict)
     annotations: Mapping[str, str] = field(default_factory=dict)
     pull_secrets: tuple[str, ...] = ()
 
     def add_to(self, obj: Json) -> Json:
-        """Return the object with these defaults added to it and its pods. Its own metadata takes precedence."""
+        """Return the object with these defaults added to it and its pods. Existing metadata takes precedence."""
         metadata, spec = dict(obj.get("metadata") or {}), obj.get("spec") or {}
         for key, texts in (("labels", self.labels), ("annotations", self.annotations)):
             if texts:
@@ -63,11 +63,11 @@ PAGE_SIZE = 500
 
 
 class ClusterSettings(Value):
-    """Settings for one cluster. Give ``context`` (a name in the kubeconfig, or ``in-cluster``) or ``url``, not both.
+    """Settings for one cluster. Set ``context`` (a name in the kubeconfig, or ``in-cluster``) or ``url``, not both.
 
-    - ``url``: connect without credentials; neither the kubeconfig nor the environment is read.
+    - ``url``: an API server to connect to without credentials; neither the kubeconfig nor the environment is read.
     - ``namespaces``: patterns (``*`` as in a shell; a leading ``!`` excludes).
-    - ``timeout``: seconds for each request. ``page_size``: objects in a page of a list.
+    - ``timeout``: the request timeout in seconds. ``page_size``: the number of objects per page of a list.
     - ``keep``: how many pods of a workload must stay ready.
     - ``floors``: the sources of lower limits on a workload's pod count, ``pdb`` and ``hpa`` (see
       disruption_budgets.py).

@@ -36,7 +36,7 @@ _LIST = msgspec.json.Decoder(_List)
 class CheckedPods(Struct):
     """Stores the resourceVersion of the latest pod list that was read while checking a target.
 
-    A watch that starts at this version sees every effect of the fault that follows the check.
+    A watch that starts at this version sees every effect of a fault that is injected after the check.
     """
 
     _latest: tuple[float, int] | None = None

@@ -1,8 +1,8 @@
 """Cache metadata lists and refresh them with watches, which cost the API server far less than listing again.
 
 Each watch is a short request for all changes since the list was cached, and the API server ends it after a few seconds.
-The result is used only if the server confirms at the end that nothing is missing. If it does not, if the history has
-expired (410), or if watching is forbidden, the objects are listed again.
+The result is used only if the server confirms at the end that nothing is missing. The objects are listed again if
+that confirmation does not arrive, if the history has expired (410), or if watching is forbidden.
 """
 
 from __future__ import annotations
@@ -134,7 +134,7 @@ def _decode(lists: ObjectLists, call: Call, decoder: msgspec.json.Decoder[T], bo
 class Copies:
     """The cached lists of one cluster. Threads may share them: at worst an entry is lost and listed again.
 
-    ``patience`` is the watch timeout in seconds. ``trouble`` is the reason that the last update failed, or empty.
+    ``patience`` is the watch timeout in seconds. ``trouble`` is the reason why the last update failed, or empty.
     """
 
     lists: ObjectLists

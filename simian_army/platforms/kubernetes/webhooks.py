@@ -93,7 +93,7 @@ class WebhookServices(Struct):
         in_background(lambda: self.services(KEPT / 2))  # an older response may have expired by the time of the check
 
     def services(self, kept: float = KEPT) -> Sequence[ExtensionService]:
-        """Return the Services of webhooks, API services, and conversions of custom resources.
+        """Return the Services behind admission webhooks, API services and CRD conversion webhooks.
 
         A cached result is returned if it is less than ``kept`` seconds old.
         """

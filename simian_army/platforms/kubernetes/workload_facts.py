@@ -161,13 +161,13 @@ class WorkloadFacts(Value):
 
 
 def _read_service(entry: Entry) -> Json | None:
-    """Parse a Service, ignoring one that selects no pods or exposes only metrics ports."""
+    """Parse a Service. Return None if it selects no pods or exposes only metrics ports."""
     service = entry.whole or {}
     return service if at(service, "spec.selector") and _serves(service) else None
 
 
 class RelatedObjects(Value):
-    """The workloads' budgets, autoscalers, Services and pods, and the nodes. None means unknown."""
+    """The workloads' budgets, autoscalers, Services and pods, plus the cluster's nodes. None means unknown."""
 
     keep: Amount
     floors: tuple[str, ...]

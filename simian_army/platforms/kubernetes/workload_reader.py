@@ -25,4 +25,4 @@ class WorkloadReader(Value):
             if found := self.cluster.find_by_name(kind.lower(), namespace, name):
                 uid, group = str(found["metadata"].get("uid", "")), f"{namespace}/{kind}/{name}"
                 return self.cluster.health(Target("kubernetes", kind.lower(), uid, name, namespace, group, None, {}))
-        raise PlatformError(f"there is no {', '.join(NAMED_KINDS[:-1])} or {NAMED_KINDS[-1]} of that name")
+        raise PlatformError(f"there is no {', '.join(NAMED_KINDS[:-1])} or {NAMED_KINDS[-1]} with that name")

@@ -85,7 +85,7 @@ class ToxicRemoval(Struct):
 
 
 def _read(server: ProxyServer, names: Sequence[str]) -> Proxies:
-    """Return all proxies or, if one of them blocks the list request, read the named ones individually.
+    """Return all proxies. If one of them blocks the list request, read only those in ``names``, one at a time.
 
     Raises:
         PlatformError: the server cannot be read.

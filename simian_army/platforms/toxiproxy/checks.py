@@ -1,4 +1,4 @@
-"""The toxiproxy checks of `simian check`."""
+"""The checks that `simian check` runs against toxiproxy."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ def check_answers(server: ProxyServer) -> Evidence:
 
 
 def check_exposure(server: ProxyServer) -> Iterator[Evidence]:
-    """Warn if the API, which has no authentication, is not on loopback."""
+    """Warn if the API, which has no authentication, is not on a loopback address."""
     if is_loopback(server.endpoint):
         return
-    risk = "its API has no authentication: any client can change every proxy; allow only the agent to access it"
+    risk = "its API has no authentication: any client can change every proxy; restrict API access to the agent"
     yield Evidence(holds=True, detail=f"warning: {server.endpoint} is not on loopback, and {risk}")
 
 

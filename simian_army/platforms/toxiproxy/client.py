@@ -34,8 +34,8 @@ _MAX_BYTES = 64 << 20  # far more than any real response
 class ToxiproxyClient(Struct):
     """A thread-safe replacement for the toxiproxy library's ``APIConsumer``, whose state is global.
 
-    ``timeout`` limits each whole request, in seconds. ``dated`` is the latest response's Date header, if any. Requests
-    raise Forbidden, Gone or PlatformError; ``post`` and ``delete`` also raise Refused or Unknown.
+    ``timeout`` limits each request's total time, in seconds. ``dated`` is the latest response's Date header, if any.
+    Requests raise Forbidden, Gone or PlatformError; ``post`` and ``delete`` also raise Refused or Unknown.
     """
 
     endpoint: str
@@ -90,7 +90,7 @@ class ToxiproxyClient(Struct):
         """Return the error, with advice added if a proxy is hanging.
 
         If a toxic is changed while a client has stopped reading, toxiproxy blocks requests for that proxy and for the
-        list of proxies until the client reads again. If the client is gone, they block forever.
+        list of proxies until the client reads again. If the client is gone, those requests block forever.
         tests/platforms/toxiproxy/test_stalled_client.py shows why the proxy is not disabled.
         """
         if url == VERSION or _never_sent(error.__cause__):
@@ -99,10 +99,10 @@ class ToxiproxyClient(Struct):
             self._exchange("GET", VERSION)
         except PlatformError:
             return error
-        reason = "a client of one proxy has stopped reading, so that proxy and new connections through it hang"
+        reason = "a client of one proxy has stopped reading, which blocks that proxy and any new connections through it"
         fix = "unless that client resumes soon, restart toxiproxy and recreate its proxies"
         kind = Blocked if type(error) is PlatformError else type(error)
-        return kind(f"{error}; {reason} (toxiproxy's issue #558): {fix}")
+        return kind(f"{error}; {reason} (toxiproxy issue #558): {fix}")
 
     def _exchange(self, method: str, url: str, body: bytes | None = None) -> Response:
         started = self.clock.monotonic()
@@ -128,7 +128,7 @@ class ToxiproxyClient(Struct):
         call = self.call(method, url)
         if not error.sent:
             return PlatformError(
-                f"{call}: cannot be reached ({error}); check the endpoint and that toxiproxy is running"
+                f"{call}: cannot be reached ({error}); check the endpoint, and make sure toxiproxy is running"
             )
         if method == "GET":
             return PlatformError(f"{call}: no response within {self.timeout:g} s ({error})")
@@ -154,7 +154,7 @@ class QuotedName(str):
 
 
 def bind_library(client: ToxiproxyClient) -> Any:
-    """Return a ``toxiproxy.Toxiproxy`` that sends all requests, including its proxies', through ``client``.
+    """Return a ``toxiproxy.Toxiproxy`` that sends its own requests and those of its proxies through ``client``.
 
     The library stores the host and port globally, in its ``APIConsumer`` class. This function copies the library's
     methods with that global replaced by ``client``, so the library itself is unchanged. The result's ``proxy``
@@ -208,7 +208,7 @@ _GONE = frozenset({"proxy not found", "toxic not found"})
 
 
 class Blocked(PlatformError):
-    """Toxiproxy cannot list its proxies, or read this one, because a proxy's client has stopped reading.
+    """Toxiproxy cannot list its proxies, or read a particular one, because a proxy's client has stopped reading.
 
     Every other proxy can still be read and changed individually.
     """
@@ -241,7 +241,7 @@ def error_of(call: str, response: Response) -> SimianError:
     if status == 404 and message in _GONE:
         return Gone(text)
     if status in (401, 403):
-        return Forbidden(f"{text}; toxiproxy has no authentication, so a proxy in front of it denied the request")
+        return Forbidden(f"{text}; toxiproxy has no authentication, so a reverse proxy must have denied the request")
     if 300 <= status < 400 or status == 404 or (not message and status < 500):
         return PlatformError(f"{text}: the response is not from toxiproxy; check the endpoint")
     if status >= 500:

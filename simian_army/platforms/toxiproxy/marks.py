@@ -39,7 +39,7 @@ def toxic_name(key: bytes, endpoint: str, proxy: str, mark: Mark) -> str:
     The deadline is in Unix time. The MAC covers the rest of the name, the endpoint and the proxy.
 
     Raises:
-        UsageError: the key is empty, or the mark's fleet, run or deadline do not fit into a name.
+        UsageError: the key is empty, or the mark's fleet, run or deadline cannot be encoded in a name.
     """
     unsigned = f"{prefix(mark.fleet)}{mark.run}-{int(mark.deadline.timestamp())}"
     name = f"{unsigned}-{_mac(key, endpoint, proxy, unsigned)}"

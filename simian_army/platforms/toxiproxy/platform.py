@@ -79,7 +79,7 @@ class Toxiproxy(Value):
         return tuple(_each(self.servers, self._identity))
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield each proxy that has one of this fleet's toxics, with its mark, or None if the signature is invalid."""
+        """Yield each proxy that has one of this fleet's toxics, and its mark (None if the signature is invalid)."""
         del scopes  # the configured servers are all there are
         failed: list[PlatformError] = []
 

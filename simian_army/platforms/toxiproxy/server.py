@@ -125,7 +125,7 @@ class ProxyServer:
         return proxy
 
     def add(self, name: str, toxics: Mapping[str, Json]) -> None:
-        """Add ``toxics``, which are keyed by name, to a proxy, and verify that the server stored them.
+        """Add ``toxics`` (keyed by name) to a proxy, and verify that the server stored them.
 
         Raises:
             Refused: a toxic is not valid, or the proxy already has a Simian Army toxic.

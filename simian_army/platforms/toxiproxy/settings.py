@@ -11,7 +11,7 @@ from simian_army.core.values import Value
 class ToxiproxySettings(Value):
     """A fleet's toxiproxy servers, by API URL (``http://127.0.0.1:8474``).
 
-    ``timeout`` limits each request, in seconds. ``fleet`` and ``key`` are used to name and sign toxics.
+    ``timeout`` is the request timeout in seconds. ``fleet`` and ``key`` are used to name and sign toxics.
     """
 
     endpoints: tuple[str, ...]
@@ -31,7 +31,7 @@ class ToxiproxySettings(Value):
         urls = tuple(dict.fromkeys(endpoint.rstrip("/") for endpoint in self.endpoints))
         invalid = [url for url in urls if not _is_server(url)]
         if invalid or not urls:
-            text = f"{', '.join(invalid) or 'an empty list'} is not a valid URL such as http://127.0.0.1:8474"
+            text = f"{', '.join(invalid) or 'an empty list'} is not a valid URL (example: http://127.0.0.1:8474)"
             raise ConfigError([Mistake("simian.yaml", 0, "platforms.toxiproxy.endpoints", text)])
         return urls
 

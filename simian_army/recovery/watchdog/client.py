@@ -78,7 +78,7 @@ class WatchdogClient:
     def take_over(self, held: HeldFault) -> None:
         """Take over a fault that an earlier process injected, without waiting for the watchdog.
 
-        If no watchdog starts, ``problem`` eventually reports that, and the agent reverts the fault.
+        If no watchdog starts, ``problem`` eventually reports the failure, and the agent reverts the fault.
         """
         if not self._thread:
             self.start()
@@ -95,7 +95,7 @@ class WatchdogClient:
             self.records.delete(record_name(held.run.id, held.fault.target.id))
 
     def problem(self) -> str:
-        """Return why the watchdog is currently unreliable; empty if it is healthy, or before the first fault."""
+        """Return why the watchdog is currently unreliable; empty if it is healthy or there has been no fault yet."""
         if not self._thread:
             return ""
         if self._error:

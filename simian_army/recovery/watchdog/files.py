@@ -24,7 +24,7 @@ FileVersion: TypeAlias = tuple[int, int]
 class FileRecordStore(Struct):
     """A ``RecordStore`` that uses a directory, for an agent and a watchdog on the same machine.
 
-    Only its owner may read the directory (mode 0700). Writes are flushed to disk before a call returns, except for
+    The directory is readable only by its owner (0700). Writes are flushed to disk before a call returns, except for
     heartbeats and revert failures.
     """
 

@@ -1,4 +1,4 @@
-"""Heartbeats, stored alongside the records, that let the agent and the watchdog see that the other is alive."""
+"""Heartbeats, stored alongside the records, with which the agent and the watchdog check each other's liveness."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class HeartbeatWriter(Struct):
 
 
 class HeartbeatReader(Struct):
-    """Tracks how long ago the other process was last alive.
+    """Tracks the time since the other process's last heartbeat.
 
     The reader times each change of the heartbeat with its own monotonic clock, because the other process's clock may be
     wrong.
@@ -88,7 +88,7 @@ class HeartbeatReader(Struct):
 
 
 def latest_heartbeat(records: RecordStore) -> datetime | None:
-    """Return the time of the agent's or watchdog's latest heartbeat, which reveals a clock that was set back.
+    """Return the time of the agent's or watchdog's latest heartbeat, used to detect a clock that was set back.
 
     Raises:
         RecordsError: the heartbeats cannot be read.

@@ -49,7 +49,7 @@ log = logging.getLogger(__name__)
 class WatchedFault:
     """A fault that this watchdog will revert. All times are monotonic seconds.
 
-    ``tries`` counts failed reverts. ``failures`` counts them too, but excludes reverts that were still in progress.
+    ``tries`` counts failed reverts. ``failures`` is the same count without the reverts that were still in progress.
     ``alone`` is true if the fault must be reverted individually, because a batch revert failed. ``stored_failure`` is
     the failure that is saved in the fault's record.
     """
@@ -68,9 +68,9 @@ class WatchedFault:
 class WatchdogService:
     """Watches the records of one fleet. It needs the platforms and the fleet key, but no ledger, lease or guard.
 
-    - ``keep_running``: do not stop when no record is left and the agent has stopped.
-    - ``agent_timeout``: seconds without a heartbeat from any agent after which every fault is reverted.
-    - ``on_poll`` is called before each read of the records, ``on_reverted`` with each fault that it has reverted,
+    - ``keep_running``: if true, keep running even when no record is left and the agent has stopped.
+    - ``agent_timeout``: every fault is reverted if no agent sends a heartbeat for this many seconds.
+    - ``on_poll`` is called before each read of the records, ``on_reverted`` for each fault that is reverted,
       and ``on_stuck`` once for each fault whose revert keeps failing.
     """
 
@@ -97,7 +97,7 @@ class WatchdogService:
         self._heartbeat = HeartbeatWriter("undertaker", self.records, self.clock)
 
     def run(self) -> None:
-        """Poll until ``stopping`` is set, or no record is left and no agent is alive."""
+        """Poll until ``stopping`` is set, or until no record is left and no agent is alive."""
         with ThreadPoolExecutor(WORKERS, "watchdog") as pool:
             while not (self.stopping.is_set() or self._poll_safely(pool.submit)):
                 self.clock.wait(self.stopping, self.records.poll_interval)
@@ -152,7 +152,7 @@ class WatchdogService:
     def _watch_new(self, stored: StoredRecord, now: float) -> None:
         record = from_text(self.key, self.fleet, stored.text)
         if record is None or record.name != stored.name or record.fault.kind not in self.kinds:
-            reason = "it is not signed for this fleet and name"
+            reason = "its signature does not match this fleet and record name"
             if record and record.name == stored.name:
                 reason = f"the fault {record.fault.kind} is not installed"
             log.warning("watchdog record %s is ignored: %s", stored.name, reason)
@@ -207,7 +207,7 @@ class WatchdogService:
             self.records.mark_reverted(name, proof.detail)
         except RecordsError:
             log.exception(
-                "the fault was reverted, but the revert could not be recorded; it will be repeated, which is harmless"
+                "the fault was reverted, but this could not be recorded; the revert will be repeated, which is harmless"
             )
             return False
         self._watched.pop(name, None)

@@ -43,7 +43,7 @@ class WatchdogState(Value):
         return record.revert_proof if record else ""
 
     def failure(self, run: str, target: str) -> RevertFailure | None:
-        """Return why the watchdog's last revert of a fault failed; None if none has, or a later one succeeded."""
+        """Return why the watchdog's last revert of a fault failed; None if none failed, or a later one succeeded."""
         record = self.records.get((run, target))
         return record.failure if record and not record.revert_proof else None
 
@@ -78,7 +78,7 @@ class KnownFault(Value):
     """An active fault, known from the ledger or a watchdog record.
 
     - ``group``: the target's workload; empty if it has none.
-    - ``is_held``: the fault is reverted at ``deadline``. False for an irreversible fault, such as an eviction.
+    - ``is_held``: true if the fault will be reverted at ``deadline``; false if it is irreversible, like an eviction.
     - ``proof``: the watchdog's evidence that it reverted the fault; empty if it has not.
     - ``failure``: why the watchdog's last revert failed.
     - ``kubernetes_kind``: the target's kind, if it is a Kubernetes object.
@@ -109,7 +109,7 @@ class KnownFault(Value):
 
     @property
     def watchdog_error(self) -> str:
-        """Why the watchdog's last revert failed; empty if none has."""
+        """Why the watchdog's last revert failed; empty if no revert has failed."""
         return self.failure.reason.text if self.failure else ""
 
     def repair(self, failure: RevertFailure | None) -> tuple[str, str]:

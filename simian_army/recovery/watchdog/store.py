@@ -24,7 +24,7 @@ class StoredRecord(Value):
     """One record as it is stored; its signature has not been checked.
 
     ``revert_proof`` is the watchdog's evidence that it reverted the fault, or empty.
-    ``failure`` is why its last revert failed, as JSON; empty if none has.
+    ``failure`` is why the watchdog's last revert failed, as JSON; empty if no revert has failed.
     """
 
     name: str
@@ -48,7 +48,7 @@ class RecordStore(Protocol):
         ...
 
     def put(self, name: str, text: str) -> None:
-        """Store a record; it is durable on return."""
+        """Store a record durably before returning."""
         ...
 
     def get(self, name: str) -> StoredRecord | None:

@@ -27,8 +27,9 @@ def path_in_repository(file: str) -> str:
 def hash_lines(text: str, lines: Collection[int]) -> Mapping[int, str]:
     """Return the fingerprint of each of these lines, which GitHub uses to track a finding when other lines change.
 
-    The algorithm must match the ``upload-sarif`` action, which warns about any other value: a polynomial hash of the
-    next 100 characters, ignoring spaces and tabs, followed by the number of times that hash has occurred so far.
+    The algorithm must match the ``upload-sarif`` action, which warns about any other value. The fingerprint is a
+    polynomial hash of the next 100 characters, ignoring spaces and tabs, followed by the number of times that hash has
+    occurred so far.
     """
     dense = _INDENT.sub("", text.replace("\r\n", "\n").replace("\r", "\n")) + END_OF_FILE
     units = array("H", dense.encode("utf-16-le", "surrogatepass") + bytes(2 * WINDOW))

@@ -42,4 +42,4 @@ class Samples(ABC):
         return ()
 
     def change(self, target: Target) -> None:  # noqa: B027 - optional for momentary faults
-        """Simulate an administrator who undoes a fault's effect on ``target`` by hand, while the fault is active."""
+        """Simulate an administrator who manually undoes an active fault's effect on ``target``."""

@@ -109,7 +109,7 @@ class Caches(_Tagged):
 
 
 class CacheShards(Caches):
-    """Caches with cluster mode enabled, each with two shards, 0001 and 0002, of two nodes."""
+    """Caches with cluster mode enabled, each with two shards (0001 and 0002) and two nodes per shard."""
 
     size: ClassVar[Mapping[str, Any]] = {"ClusterMode": "enabled", "NumNodeGroups": 2, "ReplicasPerNodeGroup": 1}
 

@@ -94,7 +94,7 @@ class ExperimentTemplates(Samples):
 
 
 class WideExperimentTemplates(ExperimentTemplates):
-    """FIS templates that target every resource type that needs additional API requests to be checked."""
+    """FIS templates that cover all the resource types whose checks require additional API requests."""
 
     def steps(self, name: str) -> Mapping[str, tuple[Json, Json]]:
         ec2 = self.client("ec2")

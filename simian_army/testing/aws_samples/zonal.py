@@ -141,7 +141,7 @@ class GroupSamples(ZonalSamples):
         self._enable(self.described(name)["AutoScalingGroupARN"])
 
     def described(self, name: str) -> Json:
-        """Return the group as AWS describes it."""
+        """Return the AWS API's description of the Auto Scaling Group."""
         (group,) = self.client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[name])[
             "AutoScalingGroups"
         ]

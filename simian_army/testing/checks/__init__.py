@@ -1,1 +1,1 @@
-"""The conformance checks, listed in conformance.py. The function ``check_restores`` is the check ``restores``."""
+"""The conformance checks, listed in conformance.py. Each function ``check_NAME`` implements the check ``NAME``."""

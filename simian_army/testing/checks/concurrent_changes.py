@@ -13,7 +13,7 @@ from simian_army.testing.lifecycle import FaultHarness, expect, expect_unchanged
 
 
 def check_changed_meanwhile(harness: FaultHarness) -> None:
-    """If another writer changes the same field, the revert keeps that value, removes the mark and reports this."""
+    """If another writer changes the same field, the revert keeps that change, reports it and removes the mark."""
     fault, mark = harness.struck()
     usual_detail = harness.revert(fault, mark).detail
     held = _inject(harness)

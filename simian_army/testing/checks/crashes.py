@@ -16,7 +16,7 @@ _LOST_ANSWERS = (Failure.ANSWER_LOST, Failure.UNREACHABLE, Failure.UNREACHABLE_F
 
 
 def check_crash_points(harness: FaultHarness) -> None:
-    """After a crash at any call of `inject` or `revert`, every change is marked and the next revert undoes it."""
+    """If `inject` or `revert` crashes at any platform call, every change is marked and the next revert undoes it."""
     deaths = (Failure.PROCESS_DIES,)  # dying after each call also covers dying before the next
     list(_fail_at_each_call(harness, deaths, _die_while_injecting))
     if harness.kind().reversible:
@@ -105,7 +105,7 @@ def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) ->
         changes = revert_errors(before, before, before, harness.world.look())
         changes += ["its mark is present"] if mark.run in harness.runs() else []
         refusal = f"{type(result).__name__} ({result})"
-        expect(not changes, f"{when}: it raises {refusal}, as if nothing had changed, but {'; '.join(changes[:3])}")
+        expect(not changes, f"{when}: inject raises {refusal}, which implies no change, but {'; '.join(changes[:3])}")
     if kind.reversible:
         harness.restored(fault, mark, before, when)
 
@@ -135,7 +135,7 @@ def _result_or_error(method: Callable[[], object], doing: str, watcher: CallWatc
     except TooManyCalls:
         raise Nonconformity(f"{doing}, {_failed_call(watcher)}: the fault kind retries indefinitely") from None
     except Exception as error:  # a fault kind may raise anything
-        message = f"it raises {type(error).__name__} ({error}), which is not a simian_army error"
+        message = f"the fault kind raises {type(error).__name__} ({error}), which is not a simian_army error"
         raise Nonconformity(f"{doing}, {_failed_call(watcher)}: {message}") from error
 
 

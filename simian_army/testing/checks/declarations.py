@@ -28,7 +28,7 @@ def check_docstring(harness: FaultHarness) -> None:
 def _documentation_errors(kind: FaultKind, make: object) -> Iterator[str]:
     doc, class_name = (getattr(make, "__doc__", None) or "").strip(), getattr(make, "__name__", "")
     if not doc or doc.startswith(f"{class_name}("):  # a dataclass without a docstring gets its signature as one
-        yield "the class has no docstring: describe what the fault does, and when it is reverted"
+        yield "the class has no docstring: describe what the fault does and when it is reverted"
     if not _KIND_NAME.fullmatch(kind.name):
         yield f"the name {kind.name!r} is invalid: use a name such as pod-evict"
     if not kind.platform or not kind.target_kind:
@@ -53,7 +53,7 @@ def check_json(harness: FaultHarness) -> None:
         error = json_error(attribute, value)
         expect(not error, error)
         unknown = sorted(set(value) - set(documented))
-        expect(not unknown, f"{attribute} has {', '.join(unknown)}, which the kind's `{attribute}` does not document")
+        expect(not unknown, f"the kind's `{attribute}` does not document these keys: {', '.join(unknown)}")
     harness.mark(fault)
 
 
@@ -119,7 +119,7 @@ def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark
 def _revert(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
     """Revert the fault and return the index in ``world.asked()`` at which the revert began.
 
-    The three functions below return the same index.
+    The three ``_revert_*`` functions below also return this index.
     """
     del before
     revert_begins = len(harness.world.asked())

@@ -25,7 +25,7 @@ def check_prepare(harness: FaultHarness) -> None:
 
 
 def check_write_ahead(harness: FaultHarness) -> None:
-    """A new instance can revert the fault from the JSON result of `prepare`, or from the mark alone."""
+    """A new instance of the class can revert the fault using the JSON result of `prepare`, or the mark alone."""
     for source in ("record", "mark"):
         fault, before = harness.prepared(), harness.world.look()
         mark = harness.mark(fault)
@@ -35,14 +35,14 @@ def check_write_ahead(harness: FaultHarness) -> None:
         genuine = [target.id for target, found_mark in found if found_mark is not None and found_mark.run == mark.run]
         expect(
             fault.target.id in genuine,
-            "after inject, no mark that is signed for the target can be found",
+            "after inject, no mark has a valid signature that names the target",
         )
         known = fault if source == "record" else replace(fault, params={}, undo=dict(mark.undo))
         harness.restored(known, mark, before, f"using only the {source}")
 
 
 def check_restores(harness: FaultHarness) -> None:
-    """`inject` changes something, but no existing field that `restores` does not list."""
+    """`inject` changes something, and `restores` lists every existing field that it changes."""
     fault, before = harness.prepared(), harness.world.look()
     harness.kind().inject(fault, harness.mark(fault))
     changed, restores = changed_paths(before, harness.world.look()), harness.kind().restores
@@ -77,7 +77,7 @@ def _check_effect_of(harness: FaultHarness) -> None:
 
 
 def check_inject_twice(harness: FaultHarness) -> None:
-    """A second `inject` has no further effect, and a single revert undoes both."""
+    """A second `inject` has no further effect, and a single revert undoes both injections."""
     fault, before = harness.prepared(), harness.world.look()
     kind, mark = harness.kind(), harness.mark(fault)
     kind.inject(fault, mark)

@@ -21,7 +21,7 @@ def check_mark_lost(harness: FaultHarness) -> None:
     if left:
         warn(
             f"{harness.kind().name}: its mark was removed and the revert reports success, but {', '.join(left[:5])}. "
-            "If only this fault can have made the change, undo it even without the mark; otherwise return holds=False"
+            "If nothing else could have made the change, undo it even without the mark; otherwise return holds=False"
         )
 
 

@@ -285,5 +285,5 @@ def test_a_named_release_follows_the_last_that_passed_unless_told_otherwise() ->
     judge(2, "v2")
     after_rollback = judge(2, "v3")
     assert after_rollback.releases == ("v1", "v3")
-    assert "v2 did not pass, so it is assumed to be rolled back" in after_rollback.notes[0]
+    assert "v2 did not pass, so it is assumed to have been rolled back" in after_rollback.notes[0]
     assert judge(1, "v4", previous="v3").releases == ("v1", "v3", "v4")

@@ -87,7 +87,7 @@ def test_each_identity_has_a_policy_of_its_own(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("options", "error"),
     [
-        ("--for role", "--for 'role': this configuration has policies for agent"),
+        ("--for role", "--for 'role': this configuration only has policies for agent"),
         ("--fault pod-evict", "--fault pod-evict is a fault on kubernetes"),
         ("--fault instance-stp", "did you mean instance-stop?"),
     ],

@@ -297,7 +297,7 @@ def test_a_shift_whose_comment_was_changed_is_somebody_elses(world: ZonalWorld, 
     assert "left active" in ZoneShift(aws).revert(fault, mark_of(fault, run="run-2")).detail
     world.arc.shifts[0]["comment"] = "the zone is really down"
     result = kind.revert(fault, mark_of(fault))
-    assert result.holds and "left active because its comment is 'the zone is really down'" in result.detail
+    assert result.holds and "left active because its comment ('the zone is really down')" in result.detail
     assert world.left_zones() == [B]
 
 

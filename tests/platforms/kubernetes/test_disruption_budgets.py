@@ -56,7 +56,7 @@ def test_a_budget_that_has_not_yet_counted_the_last_deletion_has_no_room() -> No
         late, workload = budget(expectedPods=expected), replace(WEB, wanted=wanted)
         (floor,) = floors_of(late, workload=workload, ready=2)
         assert floor.room == room, "where the budget selects more than this workload, other pods may be ready"
-        assert ("of which only 2 are ready now" in floor.detail) is (room == 0)
+        assert ("but only 2 are ready now" in floor.detail) is (room == 0)
         assert floors_of(late, workload=workload, ready=3)[0].room == 1
 
 

@@ -140,7 +140,7 @@ TOXIC: dict[str, Any] = {"type": "latency", "attributes": {"latency": 5}}
         ({"attributes": {"delay": 5}}, "a latency toxic has no attribute delay; known: latency, jitter"),
         ({"attributes": [5]}, "a mapping of latency, jitter"),
         ({"name": "x"}, "unknown toxic field name"),
-        ({"type": "slicer", "attributes": {}}, "average_size must be above size_variation"),
+        ({"type": "slicer", "attributes": {}}, "average_size must be greater than size_variation"),
     ],
 )
 def test_a_toxic_that_makes_no_sense_is_refused(change: dict[str, Any], words: str) -> None:

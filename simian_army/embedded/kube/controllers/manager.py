@@ -19,7 +19,7 @@ RETRY_AFTER = 0.1  # seconds before checking again whether a terminating namespa
 
 
 def delete_namespace(cluster: Cluster, key: Key, startup: float) -> float:
-    """Delete the objects of a namespace that is being deleted, and the namespace once it is empty."""
+    """Delete the objects in a terminating namespace, then delete the namespace once it is empty."""
     del startup
     space = cluster.store.get(key)
     if space is None or not leaving(space):
@@ -45,10 +45,10 @@ IDLE = 0.02  # seconds between two checks for work that is due
 
 
 class Kubelet(Protocol):
-    """A kubelet that actually runs some pods, instead of ``pods.py``, which only simulates their status."""
+    """A kubelet that actually runs some pods. For all other pods, ``pods.py`` only simulates the status."""
 
     def take(self, key: Key, pod: dict[str, Any]) -> bool:
-        """Return whether this kubelet runs the pod. It is called whenever the pod changes."""
+        """Return whether this kubelet runs the pod. The manager calls this method whenever the pod changes."""
         ...
 
     def log(self, pod: dict[str, Any], query: Mapping[str, str]) -> str | None:

@@ -99,7 +99,7 @@ def replicaset(cluster: Cluster, key: Key, startup: float) -> float:
 def statefulset(cluster: Cluster, key: Key, startup: float) -> float:
     """Reconcile a StatefulSet: create its numbered pods in order, each once the previous one is ready.
 
-    Numbering starts at ``spec.ordinals.start``. A new template applies to new pods.
+    Numbering starts at ``spec.ordinals.start``. A changed template applies only to new pods.
     """
     del startup
     owner = cluster.get(STATEFULSET, key.namespace, key.name)
@@ -145,7 +145,7 @@ def daemonset(cluster: Cluster, key: Key, startup: float) -> float:
 
 
 def job(cluster: Cluster, key: Key, startup: float) -> float:
-    """Reconcile a Job: run as many pods as its parallelism. In this cluster, they never complete."""
+    """Reconcile a Job: run the number of pods that ``parallelism`` specifies. In this cluster, they never complete."""
     del startup
     owner = cluster.get(JOB, key.namespace, key.name)
     pods = [pod for pod in _alive(cluster, owner) if not finished(pod)]
@@ -238,7 +238,7 @@ def _replicaset(owner: Json, name: str, template_hash: str, size: int, revision:
 
 
 def _revised(obj: Json, pods: list[Json], revision: str) -> Json:
-    """Return a StatefulSet with its status.
+    """Return a StatefulSet with its status updated.
 
     ``currentRevision`` changes once all pods have the new revision.
     """

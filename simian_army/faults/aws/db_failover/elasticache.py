@@ -64,7 +64,7 @@ class CacheFailover(Failover):
         changes = (f"a change to {name}" for each in (obj, *nodes) for name in each.get("PendingModifiedValues") or ())
         risks = self.pending_risks(waiting, changes)
         if name := obj.get("GlobalReplicationGroupInfo", {}).get("GlobalReplicationGroupId"):
-            risks[GLOBAL] = f"the cache is in the global datastore {name}, whose cross-region replication depends on it"
+            risks[GLOBAL] = f"cross-region replication in the global datastore {name} depends on this cache"
         before = {"writer": _primary(shard), "shard": shard.get("NodeGroupId"), "since": beginning(events, now)}
         return FailoverPlan(before, risks)
 

@@ -41,7 +41,7 @@ class FailoverPlan(Value):
 
 
 class Failover(ABC):
-    """The failover of one target, with the fault's parameters. All methods propagate request errors."""
+    """Fails over one target according to the fault's parameters. All methods propagate request errors."""
 
     def __init__(self, port: AwsPort, target: Target, params: Json) -> None:
         self.port, self.target, self.params = port, target, params
@@ -51,7 +51,7 @@ class Failover(ABC):
         """Check that the target, described by ``obj``, can fail over, and return its state and risks. Changes nothing.
 
         Raises:
-            Refused: the target cannot fail over, either permanently or in its current state.
+            Refused: the target does not support failovers, or cannot fail over in its current state.
         """
 
     @abstractmethod
@@ -76,9 +76,9 @@ class Failover(ABC):
         """Return the risks from parameter changes that are pending a reboot, and from scheduled maintenance."""
         risks = {}
         if names := ", ".join(restarts):
-            risks[PARAMETERS] = f"parameter changes are pending a reboot of {names}, and the failover may apply them"
+            risks[PARAMETERS] = f"the failover may apply parameter changes that are waiting for {names} to reboot"
         if work := ", ".join(dict.fromkeys(maintenance)):
-            risks[MAINTENANCE] = f"maintenance is pending ({work}), which may begin during the failover"
+            risks[MAINTENANCE] = f"maintenance is pending ({work}) and may begin during the failover"
         return risks
 
     def expect_available(self, states: Iterable[tuple[str, object]]) -> None:
@@ -92,7 +92,7 @@ class Failover(ABC):
                 raise self.refusal(f"{name} is {state}; wait until it is available")
 
     def events(self, service: str, start: datetime, **source: Any) -> list[Event]:
-        """Return the events after ``start``, the oldest first."""
+        """Return the events after ``start``, oldest first."""
         found = self.port.region(self.target).each(service, "DescribeEvents", "Events", StartTime=start, **source)
         try:
             events = [Event(datetime.fromisoformat(e["Date"]), e["SourceIdentifier"], e["Message"]) for e in found]

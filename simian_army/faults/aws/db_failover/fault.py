@@ -42,9 +42,11 @@ class DbFailover(MomentaryFault):
     without_agent: ClassVar[str] = "momentary: AWS completes the failover automatically"
     afterwards: ClassVar[str] = "failing back would cause a second outage"
     params: ClassVar[Params] = {
-        "to": Param(str, "the cluster's reader to promote; by default, AWS chooses", example="orders-2"),
+        "to": Param(str, "the reader instance to promote; by default, AWS chooses one", example="orders-2"),
         "shard": Param(
-            str, "the cache shard to fail over, in quotes; by default, the fault picks one each day", example="0001"
+            str,
+            "ID of the cache shard to fail over, as a quoted string; by default, a shard is chosen at random each day",
+            example="0001",
         ),
         "accept": Param(list[str], "side effects to accept", default=[], choices=RISKS),
     }

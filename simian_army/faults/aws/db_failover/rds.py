@@ -61,7 +61,7 @@ class _RdsFailover(Failover):
     def _unchanged(self, events: Sequence[Event], writer: str, state: str, *, is_at_rest: bool) -> Evidence:
         """Return evidence that the writer instance is unchanged: AWS has abandoned the failover or not finished it.
 
-        ``writer`` and ``state`` are the clauses that describe the writer and the database in the message.
+        ``writer`` and ``state`` are parts of the message. They describe the writer and the database's state.
         """
         if given_up := last(events, *_GIVEN_UP):
             return Evidence(holds=False, detail=f"{writer}, and AWS reports: {given_up.message.rstrip('.')}")
@@ -100,7 +100,9 @@ class _RdsFailover(Failover):
         for each in self.port.region(self.target).each("rds", "DescribeBlueGreenDeployments", "BlueGreenDeployments"):
             is_over, name = each.get("Status") == "SWITCHOVER_COMPLETED", each.get("BlueGreenDeploymentName")
             if is_over and self.target.id == each.get("Source"):
-                raise self.refusal(f"the blue/green deployment {name} replaced this database; fail over the new one")
+                raise self.refusal(
+                    f"the blue/green deployment {name} replaced this database; fail over the new database instead"
+                )
             if not is_over and self.target.id in (each.get("Source"), each.get("Target")):
                 raise self.refusal(f"it is part of the blue/green deployment {name}; wait for the switchover")
 
@@ -149,7 +151,7 @@ class ClusterFailover(_RdsFailover):
         return self._unchanged(events, detail, f"the cluster is {status}", is_at_rest=is_at_rest)
 
     def _successors(self, obj: Json) -> list[Json]:
-        """Return the readers that may be promoted: the one that the user named, or else the highest-priority tier."""
+        """Return the readers that may be promoted: the one the user named, or else those with the highest priority."""
         readers, named = [member for member in obj["Members"] if not member["writer"]], self.params["to"]
         if not readers:
             raise self.refusal("the cluster has no reader to promote; add one in another zone")
@@ -180,7 +182,7 @@ class InstanceFailover(_RdsFailover):
         events = self._events("db-instance", now - _RECENT)
         if (earlier := last(events, "failover")) and now - earlier.at < REST:
             raise self.refusal(
-                f"AWS reported a failover less than {span(REST)} ago, and would abandon another one so soon; "
+                f"AWS reported a failover less than {span(REST)} ago, and would abandon a new failover this soon; "
                 f"wait until {earlier.at + REST:%H:%M} UTC"
             )
         self._expect_no_blue_green(obj)

@@ -1,7 +1,7 @@
 """Apply the checks of ``db-failover`` to the databases and caches that an experiment targets.
 
-FIS completes an RDS action as soon as RDS accepts the request, but the failover starts later or not at all. So the
-writer is recorded before the experiment starts, and compared afterwards.
+FIS reports an RDS action as complete as soon as RDS accepts the request, but the failover starts later or not at all.
+This module therefore records the writer before the experiment starts, and checks afterwards that it has changed.
 """
 
 from __future__ import annotations
@@ -64,7 +64,8 @@ def _plan(port: AwsPort, target: Target, now: datetime) -> Json:
     plan = failover.plan(obj, now)
     if plan.risks:
         risks = "; ".join(plan.risks.values())
-        raise failover.refusal(f"{risks}; fis cannot accept this risk, but db-failover can, with its accept parameter")
+        advice = "to accept this risk, use db-failover instead of fis, and set its accept parameter"
+        raise failover.refusal(f"{risks}; {advice}")
     return plan.before
 
 

@@ -86,7 +86,8 @@ class Experiment(Value):
 
         Both are empty while the experiment is running.
 
-        A stop at the fault's ``deadline`` counts as planned, provided that every action had started.
+        An experiment that was stopped at the fault's ``deadline`` ended as planned, provided that every action had
+        started.
         """
         status, ended = self.status, moment(self.described.get("endTime"))
         if status in (*STARTING, "running"):

@@ -67,7 +67,7 @@ class Fis(Value):
     without_agent: ClassVar[str] = "FIS ends the experiment when its actions finish or a stop condition triggers"
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {
-        "template": "a hash of the template as it was checked",
+        "template": "a hash of the template at the time of the safety checks",
         "checked": "the concatenated short hashes of the resources that FIS may select",
         "databases": "for each database that FIS may select, its writer before the experiment; omitted if none",
     }
@@ -216,7 +216,7 @@ class Fis(Value):
         return Evidence(holds=True, detail=detail, ending=ending if is_over else "")
 
     def _is_effect_pending(self, fault: Fault, start: _Start, experiment: Experiment) -> bool:
-        """Return whether a completed experiment may still take effect, so that recovery cannot be checked yet."""
+        """Return whether a completed experiment may still take effect, which makes it too early to check recovery."""
         if _reboots_instances(experiment) or self._is_loss_unnoticed(fault, experiment, start.chosen or {}):
             return True
         # If RDS has abandoned a failover, there is nothing to wait for, and the revert reports it.
@@ -285,7 +285,7 @@ class Fis(Value):
             raise
         if experiment is None and start.sent is not None and self.clock.monotonic() < start.sent + LATE_START:
             return Evidence(
-                holds=False, detail="FIS has not confirmed the start, but the experiment may still run", under_way=True
+                holds=False, detail="FIS has not confirmed the experiment, but may still start it", under_way=True
             )
         if experiment and experiment.status not in (*ENDED, "stopping"):
             experiment = self._stop(fault, experiment)

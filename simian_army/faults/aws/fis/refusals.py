@@ -1,4 +1,4 @@
-"""Reasons to refuse an experiment template, and the lasting effects it would have. Each reason suggests a fix."""
+"""Find the reasons to refuse an experiment template, each with a fix, and describe the template's lasting effects."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _RUNNING_FILTER = '{"path": "State.Name", "values": ["running"]}'
 
 
 def of_template(template: Template, scope: str) -> Iterator[str]:
-    """Yield problems with the template itself. If there are any, its blast radius cannot be determined."""
+    """Yield problems with the template itself. If there are any, the template's blast radius cannot be determined."""
     if template.experiment_options.account_targeting != "single-account":
         yield "multi-account experiments cannot be checked: create a template in each account"
     if not template.alarms:
@@ -55,7 +55,7 @@ def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
     if target.resource_type not in fis.RESOURCE_TYPES:
         yield f"has type {one_line(target.resource_type, 128)}, whose opt-in cannot be checked: remove the target"
     elif target.resource_type == fis.ROLE and not target.resource_arns:
-        yield "selects IAM roles by tag, which cannot be checked: list them in resourceArns"
+        yield "selects IAM roles by tag, so the roles cannot be checked: list them in resourceArns"
     elif not target.is_bounded:
         how = f"add {fis.OPT_IN_TAGS[0]}=enabled to its resourceTags, or list resourceArns"
         yield f"could select resources that did not opt in: {how}"
@@ -71,11 +71,11 @@ def of_length(template: Template, hold: timedelta) -> Iterator[str]:
     """
     if template.length > hold:
         lengths = f"the template's actions take {span(template.length)}, but hold is {span(hold)}"
-        yield f"{lengths}: raise hold to a minute more than the actions take, or shorten them"
+        yield f"{lengths}: make hold a minute longer than the actions take, or shorten the actions"
 
 
 def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
-    """Yield problems with the affected resources that the guards do not cover."""
+    """Check the affected resources, and yield any problems that the guards would not detect."""
     for name, target in template.targets.items():
         found = {other.id for other in candidates(others, name)}
         about = f"target {maybe_quoted(name)}"

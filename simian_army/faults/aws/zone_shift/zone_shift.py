@@ -30,14 +30,14 @@ CLUSTER_OPT_IN = f"simian-army/chaos.{FAULT}"
 
 _ZONE = r"[a-z]+(-[a-z]+)+-\d+[a-z]|[a-z]+\d+-az\d+"
 _EFFECTS = {
-    LoadBalancers.kind: "{zone} gets no new requests: {there} of {total} healthy targets are there",
+    LoadBalancers.kind: "no new requests go to {zone}, which has {there} of the {total} healthy targets",
     EksClusters.kind: (
-        "pods in {zone} get no requests, even if they did not opt in, and no new pods start there ({there} of {total} "
-        "nodes); EKS may take minutes to apply the shift and to undo it"
+        "pods in {zone} ({there} of {total} nodes) get no requests, even if they did not opt in, and no new pods start "
+        "there; EKS may take minutes to apply the shift and to undo it"
     ),
     "asg": (
-        "the group does not launch instances in {zone} or scale in; the instances there ({there} of {total}) still "
-        "get requests, unless their load balancer is also shifted"
+        "the group stops scaling in and launches no instances in {zone}; the instances there ({there} of {total}) "
+        "still get requests, unless their load balancer is also shifted"
     ),
 }
 
@@ -47,7 +47,7 @@ class ZoneShift(Value):
 
     - Takes effect once ARC has applied the shift. `hold` must be at least a minute.
     - Denied or ended if anyone else shifts a resource in the account and region.
-    - Requires zonal shift to be enabled, all members healthy, and members in other zones.
+    - Zonal shift must be enabled, all members must be healthy, and some members must be in other zones.
     - On an EKS cluster, the pods' opt-in is not checked. See [who must opt in](../guides/aws.md#eks-clusters).
     """
 
@@ -67,7 +67,8 @@ class ZoneShift(Value):
     params: ClassVar[Params] = {
         "zone": Param(
             str,
-            "zone name or ID; by default, the zone of another active `zone-shift`, or else each zone in turn",
+            "zone name or ID; by default, the zone that another `zone-shift` is already shifting, if any; otherwise "
+            "the zones take turns",
             example="eu-west-1a",
         ),
         "max_percent": Param(
@@ -79,7 +80,9 @@ class ZoneShift(Value):
             unit="percent",
         ),
         "all_pods_of": Param(
-            list[str], "names or patterns of the EKS clusters whose pods need not opt in", example=["shop"]
+            list[str],
+            "names or patterns of the EKS clusters whose pods may be affected without opting in individually",
+            example=["shop"],
         ),
     }
     undo: ClassVar[Mapping[str, str]] = {"zone": "the zone ID; the shift is identified by its comment"}
@@ -170,7 +173,7 @@ class ZoneShift(Value):
             return Evidence(holds=False, detail=f"ARC has not applied the zonal shift {name}: {status}")
         if weight:
             return Evidence(holds=False, detail=f"ARC still routes traffic to {zone}", under_way=True)
-        return Evidence(holds=True, detail=f"ARC applied the zonal shift {name} away from {zone}")
+        return Evidence(holds=True, detail=f"ARC shifted traffic away from {zone} (zonal shift {name})")
 
     def ends_because(self, fault: Fault) -> str:
         """Return why the fault must end early because of another zonal shift; empty if there is none.
@@ -189,14 +192,14 @@ class ZoneShift(Value):
         results = [self._cancel(fault.target, name) for name in ours]
         self._started.pop(comment, None)
         kept = [
-            f"{shift.id} was left active because its comment is {quoted(shift.comment)}"
+            f"{shift.id} was left active because its comment ({quoted(shift.comment)}) does not identify this run"
             for shift in shifts
             if shift.id not in ours
         ]
         return Evidence(holds=True, detail="; ".join([*(results or ["this run has no active zonal shift"]), *kept]))
 
     def _shifts_of(self, target: Target) -> list[Shift]:
-        """Return the target's active zonal shifts, from ``GetManagedResource`` if they cannot be listed.
+        """Return the target's active zonal shifts, falling back to ``GetManagedResource`` if listing them fails.
 
         The fallback matters because a failing list request may be the very reason for the revert.
         """
@@ -234,7 +237,7 @@ class ZoneShift(Value):
     def _expect_no_other_shift(self, target: Target, zone: str, shifts: Sequence[Shift]) -> None:
         """Refuse if another zonal shift is active.
 
-        Shifts that Simian Army started for other resources, away from the same zone, are allowed.
+        Simian Army's own shifts of other resources are allowed if they move traffic away from the same zone.
         """
         if others := shift_of_others(self.port.region(target), shifts):
             raise Refused(f"{target}: {others}; wait until that shift ends")
@@ -248,9 +251,9 @@ class ZoneShift(Value):
 
 
 def _second_zone(zone: str, shifts: Sequence[Shift]) -> str:
-    """Describe a zonal shift that Simian Army started away from a zone other than ``zone``; empty if there is none.
+    """Describe any Simian Army shift that moves traffic away from a zone other than ``zone``; empty if there is none.
 
-    Two faults that start at the same time do not see each other, so this is also checked during the fault.
+    Two faults that start at the same time cannot detect each other, so this check is repeated during the fault.
     """
     other = next((shift.zone for shift in shifts if shift.mark and shift.zone != zone), "")
     return other and f"another {FAULT} is shifting away from {other}, and only one zone can be shifted at a time"
@@ -270,7 +273,7 @@ def _expect_consent_for_pods(target: Target, cluster: Json, accepted: Sequence[s
     if not accepted or not matches_patterns(target.name, tuple(accepted)):
         missing.append(f"the fault's params must include all_pods_of: [{target.name}]")
     if missing:
-        raise Refused(f"{target}: a shift affects all pods, whose opt-in is not checked; {', and '.join(missing)}")
+        raise Refused(f"{target}: a shift affects even pods that have not opted in; {', and '.join(missing)}")
 
 
 def _enabling(target: Target) -> str:

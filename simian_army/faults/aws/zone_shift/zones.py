@@ -1,4 +1,4 @@
-"""Choose the zone to shift away from. The target must tolerate its loss, and no other shift may conflict."""
+"""Choose the zone to shift away from. The target must tolerate losing that zone, and no other shift may conflict."""
 
 from __future__ import annotations
 

@@ -34,7 +34,7 @@ def allow(verbs: str, resource: str) -> tuple[Permission, ...]:
 class KubernetesFault:
     """Base class of faults that change a Kubernetes object for a limited time and are then reverted.
 
-    A subclass implements ``prepare``, ``inject``, ``observe`` and ``revert`` of ``FaultKind``
+    A subclass implements the ``FaultKind`` methods ``prepare``, ``inject``, ``observe`` and ``revert``
     (``simian_army/core/protocols.py``). ``FaultOptions`` (``simian_army/core/fault_options.py``) explains which options
     a subclass may declare. This class sets their defaults.
     """

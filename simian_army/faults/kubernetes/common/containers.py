@@ -1,4 +1,4 @@
-"""Find the container of a pod in which a fault runs a command."""
+"""Find the container in which a fault runs its command."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from simian_army.faults.kubernetes.common.objects import items_at, read_pod
 EXEC_PERMISSIONS = (*allow("get", "pods"), *allow("get,create", "pods/exec"))
 """The permissions for exec. The websocket opens with GET, and since 1.35 the API server also requires ``create``."""
 
-CONTAINER = Param(str, "name of the container; by default the pod's first")
+CONTAINER = Param(str, "name of the container; defaults to the pod's first container")
 
 
 class Container(Value):
@@ -28,7 +28,7 @@ class Container(Value):
 
 
 def find_container(port: KubernetesExecPort, fault: Fault) -> Container:
-    """Return the container that the parameter ``container`` names, by default the first of the pod.
+    """Return the container named by the ``container`` parameter, or by default the pod's first container.
 
     Raises:
         Refused: exec is disabled, the pod is gone or terminating, or the container is not running.

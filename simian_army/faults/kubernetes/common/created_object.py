@@ -32,7 +32,7 @@ class CreatedObject(Value):
     def undo(self) -> dict[str, Any]:
         """Return the undo data, which identify both the fault's target and the created object.
 
-        The mark is signed for the target, but stored on the created object.
+        The mark's signature names the target, although the mark is stored on the created object.
 
         Raises:
             Refused: an object with this name already exists.
@@ -92,7 +92,7 @@ class CreatedObject(Value):
             uid, scope = str(obj["metadata"]["uid"]), self.fault.target.scope
             with suppress(Conflict, Gone):
                 self.port.delete(Target("kubernetes", self.kind, uid, self.name, scope, "", None, {}))
-        return Evidence(holds=False, detail=f"the {self.kind} still existed after {TRIES} deletions; try again")
+        return Evidence(holds=False, detail=f"the {self.kind} still exists after {TRIES} delete requests; try again")
 
     def _is_ours(self, obj: Json) -> bool:
         """Return whether the object was created by a fault on this target and has since lost its mark."""

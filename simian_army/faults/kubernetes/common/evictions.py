@@ -66,7 +66,10 @@ def evictable_pods(targets: Sequence[Target]) -> list[Target]:
 
 
 def evict_pods(port: KubernetesEvictPort, pods: Sequence[Target], grace: int | None, deadline: datetime) -> None:
-    """Evict each pod once, until ``deadline``. Skip pods that have changed or that a disruption budget protects."""
+    """Try once to evict each pod, stopping at ``deadline``.
+
+    Pods that have changed, or that a disruption budget protects, are skipped.
+    """
     if pods:
         port.evict_all(pods, grace, deadline)
 

@@ -55,7 +55,7 @@ class FieldChange(Value):
         if merged == value:
             return UndoPatch([], f"{self} changed by someone: kept")
         if merged is None:
-            problem = f"{self} was edited during the fault, and our change cannot be separated from that edit"
+            problem = f"{self} was edited during the fault, and the fault's change cannot be separated from that edit"
             return UndoPatch([], f"{problem}: restore the original lines by hand", names_us(value), blocked=True)
         summary = f"{self} was changed by another writer; that edit was kept, and the fault's change was removed"
         return UndoPatch(set_value(obj, self.path, merged), summary, names_us(self.after))
@@ -63,7 +63,8 @@ class FieldChange(Value):
     def without_our_part(self, value: Any) -> Any:
         """Remove the fault's change from a value that another writer has since edited; None if that is impossible.
 
-        `kubectl apply` and `patch` merge into a map. A selector that kept one of our labels would match no pod.
+        `kubectl apply` and `kubectl patch` merge their keys into an existing map, so the keys that the fault added can
+        survive an edit. They must be removed: a selector that kept one of our labels would match no pod.
         """
         if not isinstance(value, dict) or not isinstance(self.after, dict):
             return value
@@ -78,8 +79,8 @@ class FieldFault(KubernetesFault):
     """A fault that changes one field of its target.
 
     A subclass implements ``new_value`` and names the field in ``restores``. If the field depends on parameters, or the
-    fault needs other undo data, it implements ``prepare`` to return the undo data, and ``change`` to build the change
-    from that data.
+    fault needs other undo data, the subclass implements ``prepare`` to return the undo data, and ``change`` to build
+    the change from that data.
     """
 
     undo = {"before": "the original value", "after": "the value that the fault sets", "owners": OWNERS}
@@ -133,7 +134,7 @@ class FieldFault(KubernetesFault):
 
 
 class SettingFault(FieldFault):
-    """A fault that changes a setting which pods read. No pod stops immediately, but each may fail later."""
+    """A fault that changes a setting that pods read. No pod stops immediately, but each may fail later."""
 
     unavailable = NOBODY
     degrades = True
@@ -147,7 +148,7 @@ class SettingFault(FieldFault):
 def change_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldChange) -> None:
     """Change the field and mark the target in one write.
 
-    The owners of the field stay the same, so that the next release with Helm or server-side apply does not conflict.
+    The field keeps its owners, so that the next Helm release or server-side apply does not hit a conflict.
 
     Raises:
         Refused: the target is gone or has another fault, or the server stored a different value than was sent (that
@@ -177,7 +178,7 @@ def observe_field(port: KubernetesPort, fault: Fault, change: FieldChange) -> tu
 
 
 def restore_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldChange) -> Evidence:
-    """Restore the field and its managers, unless another writer has changed it, and verify the result."""
+    """Restore the field and its managers, unless another writer has changed the field, and verify the result."""
     restored = restore(port, fault, mark, change.undo_patch)
     if not restored.holds:
         return restored

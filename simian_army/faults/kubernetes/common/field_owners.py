@@ -46,8 +46,8 @@ def restore_owners(port: KubernetesPort, target: Target, path: Path, owners: Seq
 def restore_all_owners(port: KubernetesPort, target: Target, path: Path, earlier: Json) -> str:
     """Restore the ownership of all fields below ``path`` from an ``earlier`` state of the object.
 
-    A field that did not exist then is assigned to the manager that owned most of the others. Returns the reason for a
-    failure, or an empty string.
+    A field that did not exist in ``earlier`` is assigned to the manager that owned the most fields there. Return the
+    reason for a failure, or an empty string.
 
     Raises:
         PlatformError: the result is unknown.
@@ -118,7 +118,7 @@ def _entries_as_before(obj: Json, path: Path, earlier: Json) -> list[dict[str, A
 
 
 def _owners_below(obj: Json, path: Path, *, ours: bool = False) -> dict[tuple[str, ...], list[Owner]]:
-    """Return the owners of each field below ``path``: other managers, or only our own if ``ours`` is set."""
+    """Return the owners of each field below ``path``: the other managers, or only ours if ``ours`` is set."""
     start, owners = tuple(f"f:{key}" for key in path), dict[tuple[str, ...], list[Owner]]()
     for entry in _entries(obj):
         for leaf in _leaves(entry.get("fieldsV1")) if _is_ours(entry) is ours else ():

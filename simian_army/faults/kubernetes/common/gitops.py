@@ -14,9 +14,9 @@ class Deployer(Value):
     """A GitOps tool, which reconciles objects with their definitions in Git.
 
     - ``traces``: substrings of the labels, annotations and field managers that the tool leaves on objects.
-    - ``restores``: when the tool reverts a field that another writer has changed.
+    - ``restores``: a phrase that describes when the tool reverts a field that another writer has changed.
     - ``setting``: the setting that prevents this; ``{path}`` is the field's JSON pointer.
-    - ``manager``: the exact name of a field manager that is too short to match as a substring.
+    - ``manager``: a field manager name that must match exactly, because it is too short to be used as a substring.
     """
 
     traces: tuple[str, ...]
@@ -34,7 +34,7 @@ DEPLOYERS: Mapping[str, Deployer] = {
     "Flux": Deployer(
         ("fluxcd.io", "kustomize-controller", "helm-controller"),
         "it restores the field when it reconciles",
-        "add {path} to the ignore rules of its Kustomization or HelmRelease, or suspend it",
+        "add {path} to the ignore rules of its Kustomization or HelmRelease, or suspend reconciliation",
     ),
     "Config Sync": Deployer(
         ("configsync.gke.io", "configmanagement.gke.io"),

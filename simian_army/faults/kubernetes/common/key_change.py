@@ -21,7 +21,10 @@ CHANGE = Param(
 
 
 class KeyChange(FieldChange):
-    """A change to one key of a ConfigMap or Secret, whose value may be a whole file. ``encoded`` means base64."""
+    """A change to one key of a ConfigMap or Secret.
+
+    The key's value may be a whole file. ``encoded`` is True if the value is base64-encoded.
+    """
 
     encoded: bool = False
 
@@ -51,7 +54,7 @@ class KeyFault(SettingFault):
         change_param(fault)
 
     def read_key(self, fault: Fault) -> str:
-        """Return the parameter ``key``.
+        """Return the ``key`` parameter.
 
         Raises:
             Refused: a parameter is invalid.
@@ -68,7 +71,7 @@ def expect_mutable(fault: Fault, obj: Json) -> None:
         Refused: it is immutable.
     """
     if value_at(obj, ("immutable",)) is True:
-        raise Refused(f"{fault.target} is immutable: it can only be deleted and created again")
+        raise Refused(f"{fault.target} is immutable, so it cannot be changed without being recreated")
 
 
 def change_param(fault: Fault) -> str:
@@ -80,12 +83,12 @@ def change_param(fault: Fault) -> str:
     value = fault.params.get("value")
     change = str(fault.params.get("change") or ("empty" if value is None else "set"))
     if (change == "set") is (value is None):
-        raise Refused(f"{fault.kind}: change is {change!r}; set `value` only with `change: set`, which requires it")
+        raise Refused(f"{fault.kind}: change is {change!r}; set `value` only with `change: set`, where it is required")
     return change
 
 
 def changed_value(fault: Fault, before: str, *, encoded: bool = False) -> str | None:
-    """Return the new value for the ``change`` and ``value`` parameters; None removes the key.
+    """Compute the key's new value from the ``change`` and ``value`` parameters; None removes the key.
 
     ``encoded`` values are base64, as in Secrets and ``binaryData``. They do not support ``change: dns``.
 

@@ -91,7 +91,7 @@ def _patched(
     """
     if result is None:
         return Evidence(
-            holds=False, detail="revert not sent yet, because the other nodes were slow to update", under_way=True
+            holds=False, detail="revert not sent yet, because updating the other nodes took too long", under_way=True
         )
     if isinstance(result, SimianError):
         return Evidence(holds=False, detail=str(result))
@@ -127,7 +127,8 @@ def zone_annotations(nodes: Sequence[Json]) -> dict[str, Any]:
 
     ``nodes`` must be in the same order as the UIDs in ``MARKED_OBJECTS``.
 
-    Nodes that already have an annotation are stored by position, because a mark is too small for a second list of UIDs.
+    Nodes that already have an annotation are identified by their index in that list, because a mark is too small to
+    hold a second list of UIDs.
     """
     added = [name for name in _KEEP_NODE if any(name not in _annotations(node) for node in nodes)]
     present = {name: [index for index, node in enumerate(nodes) if name in _annotations(node)] for name in added}

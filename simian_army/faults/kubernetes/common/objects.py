@@ -62,7 +62,7 @@ def is_terminating(obj: Json) -> bool:
 
 
 def value_at(obj: Json, path: Sequence[str]) -> Any:
-    """Return the value of a field, or None if it is not set. ``path`` is like ``("spec", "replicas")``."""
+    """Return the value of a field, or None if it is not set. An example ``path`` is ``("spec", "replicas")``."""
     value: Any = obj
     for key in path:
         value = value.get(key) if isinstance(value, dict) else None

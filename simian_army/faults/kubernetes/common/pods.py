@@ -87,7 +87,7 @@ _RANGE = "openshift.io/sa.scc.uid-range"
 def pod_user(port: KubernetesCreatePort, namespace: str) -> int:
     """Return the UID that our pods run as: the first in the namespace's range, or ``USER`` if it has no range.
 
-    OpenShift assigns each namespace a UID range and rejects pods outside it.
+    OpenShift assigns each namespace a UID range and rejects pods whose UID is outside that range.
 
     Raises:
         PlatformError: the namespace cannot be read. OpenShift would reject a guessed UID with a misleading error.

@@ -16,7 +16,8 @@ TRIES = 5
 """The maximum number of attempts to revert an object that other writers keep changing."""
 
 NOT_MARKED = (
-    "this run's mark is gone, so nothing was changed: the target was already reverted, never changed, or taken over"
+    "this run's mark is gone, so nothing was changed: the fault was already reverted or never injected, "
+    "or another writer took over the target"
 )
 """The message of a revert that finds nothing to do, such as a retry after an interrupted revert."""
 
@@ -24,8 +25,8 @@ NOT_MARKED = (
 class UndoPatch(Value):
     """The JSON Patch operations that undo a fault on an object (empty if nothing remains), with a summary.
 
-    ``certain``: only a fault could have set this value, so it is undone even if our mark is gone. ``blocked``: part of
-    the fault must be removed manually, as the summary explains, and the mark stays.
+    ``certain`` is True if only a fault could have made the change, which is then undone even if our mark is gone.
+    ``blocked`` is True if part of the fault must be removed manually, as the summary explains; the mark then stays.
     """
 
     operations: list[Json]
@@ -41,8 +42,8 @@ MakeUndo: TypeAlias = Callable[[Json], UndoPatch]
 def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo) -> Evidence:
     """Remove ``mark`` from the target and undo the fault in the same write, then read the target to verify it.
 
-    Either the mark's label or its annotation is enough. If both are gone, only changes that are certainly ours are
-    undone: see ``unmarked_evidence``.
+    The target counts as marked if it still has either the mark's label or its annotation. If both are gone, only
+    changes that are certainly ours are undone: see ``unmarked_evidence``.
     """
     summary = ""
     for _ in range(TRIES + 1):  # the last round only verifies
@@ -82,9 +83,9 @@ def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) ->
 def unmarked_evidence(target: Target, obj: Json, undo: UndoPatch) -> Evidence:
     """Return evidence of whether a fault is undone on an object that no longer has its mark.
 
-    A remaining effect is ambiguous: the mark alone may have been removed, or another user may have made the same change
-    after an earlier revert. Only an operator can decide. If the operator restores the mark's label, the fault is
-    reverted.
+    If the change is still present, there are two explanations: only the mark was removed, or another user made the same
+    change after an earlier revert. A person must decide which is true, and can restore the mark's label to have the
+    fault reverted.
     """
     if not (undo.operations or undo.blocked) or marks.is_marked(obj):
         return Evidence(holds=True, detail=NOT_MARKED)

@@ -1,7 +1,7 @@
-"""Remove a fault's change from a text, such as a configuration file, that another writer has edited since.
+"""Remove a fault's change from text that another writer has since edited, such as a configuration file.
 
 This works like ``patch --reverse``: changed lines are recognised by their content, with as much context as makes them
-unique. A merge by position, as in diff3, would put a host into the wrong section once two sections are swapped.
+unique. A merge by position, as in diff3, would restore a line to the wrong section if two sections had been swapped.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def _hunks(injected: Sequence[str], original: Sequence[str]) -> Iterator[_Hunk]:
 
 
 def _locate(hunk: _Hunk, injected: Sequence[str], original: Sequence[str], text: str) -> tuple[int, int, str] | None:
-    """Return the offsets of a hunk in ``text`` and its replacement; None unless it occurs exactly once."""
+    """Return a hunk's offsets in ``text`` and the hunk's replacement; None unless the hunk occurs exactly once."""
     first, last = (hunk.start - 1, hunk.end + 1) if hunk.start == hunk.end else (hunk.start, hunk.end)
     injected_text, original_text = _join(injected), _join(original)
     while _find_only(block := _join(injected[first:last]), injected_text) is None or block in original_text:

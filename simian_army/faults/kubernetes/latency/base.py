@@ -55,8 +55,8 @@ class ProxyFault(KubernetesFault):
     undo = {
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
-        "struck": "the target that the fault's mark is signed for",
-        "bearers": "the helper Service that the fault creates, as kind/namespace/name; it is marked too",
+        "struck": "the target named in the signature of the fault's mark",
+        "bearers": "the helper Service that the fault creates, as kind/namespace/name; it also carries the mark",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)

@@ -51,7 +51,8 @@ class DependencyLatency(ProxyFault):
         **PARAMS,
         "ports": Param(
             list[int],
-            "ports on which clients connect to the host; by default those of the Service. Other ports are unreachable",
+            "ports on which clients connect to the host; defaults to the Service's ports. Other ports are unreachable "
+            "during the fault",
             example=[443],
         ),
         "probe": PROBE,
@@ -64,11 +65,11 @@ class DependencyLatency(ProxyFault):
     cluster_permissions = _ADDRESSES
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod of the namespace, since each may call the Service."""
+        """Every pod in the namespace, since any of them may call the Service."""
         return Selector(kind="pod", scopes=(fault.target.scope,))
 
     def effect_delay(self, fault: Fault) -> float:
-        """Return the number of seconds for which cached DNS records may keep clients unaffected."""
+        """Return how long cached DNS records may delay the fault's effect on clients, in seconds."""
         del fault
         return DNS_SECONDS
 
@@ -122,12 +123,12 @@ class DependencyLatency(ProxyFault):
         return ProxyPodPlan(spec, {})
 
     def wait_for_clients(self, helper: Json) -> None:
-        """Wait until the proxy pods are published in DNS, because clients would cache a negative response."""
+        """Wait until the proxy pods are published in DNS. Until then, clients would cache a negative response."""
         clock, (scope, name) = self.port.clock, (helper["metadata"]["namespace"], helper["metadata"]["name"])
         deadline = clock.monotonic() + PUBLISHED_WITHIN
         while len(self._published(scope, name)) < COUNT:
             if clock.monotonic() >= deadline:
-                raise Refused(f"service {scope}/{name} does not route to its proxy pods after {PUBLISHED_WITHIN:g} s")
+                raise Refused(f"service {scope}/{name} did not route to its proxy pods within {PUBLISHED_WITHIN:g} s")
             clock.wait(threading.Event(), 0.05)
 
     def _published(self, scope: str, name: str) -> set[str]:

@@ -6,7 +6,7 @@ During the fault, these clients would connect to the proxy pods instead.
 - Ingress controllers and gateways may pin each client to one pod. The fault is refused; see ``sticky_sessions.py``.
 
 If a resource cannot be read, such a client may go undetected. The fault is then refused only if there is other evidence
-of an AWS load balancer, whose clients would be cut off. Otherwise there is a warning.
+of an AWS load balancer, whose clients would be cut off. Otherwise, the user only gets a warning.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ PERMISSIONS = tuple(
 )
 
 REASON = (
-    "its load balancer targets pods directly, and clients would get errors until it has checked the proxy pods; "
+    "its load balancer targets pods directly, so clients would get errors until the proxy pods pass its health checks; "
     "make the load balancer target nodes, or choose another Service"
 )
 
@@ -146,7 +146,7 @@ def network_endpoint_groups(annotations: Mapping[str, str]) -> Iterator[str]:
 def _is_for_pods(binding: Route) -> bool:
     """Return whether a binding (see ``BINDINGS``) registers pods rather than nodes.
 
-    A missing target type counts as pods, because the controller has not set the type yet.
+    If the controller has not set the target type yet, the binding is assumed to register pods.
     """
     return bool(value_at(binding.obj, ("spec", "targetType")) != "instance")
 
@@ -186,7 +186,7 @@ _SCRAPE = "prometheus.io/scrape"
 
 
 def monitor_warnings(port: KubernetesServicePort, service: Json) -> Iterator[str]:
-    """Warn about monitors that would scrape the proxy pods instead of the Service's own pods."""
+    """Warn about Prometheus monitors that would scrape the proxy pods instead of the Service's own pods."""
     found = port.list_each(MONITORS, "")
     monitors = [monitor for resource in MONITORS for monitor in readable(found, resource) if _selects(monitor, service)]
     finders = [f"{found['metadata']['namespace']}/{found['metadata']['name']}" for found in monitors]

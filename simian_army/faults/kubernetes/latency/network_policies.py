@@ -43,7 +43,7 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
     only_on_pods = [policy for policy in on_pods if not policy_selects(policy, MANAGED)]
     if only_on_pods and not any(policy in ingress for policy in for_proxies):
         yield (
-            f"{_names(only_on_pods)} limits who may call its pods, but would not limit who may call them through the "
+            f"{_names(only_on_pods)} restricts access to the Service's pods, but clients could bypass it through the "
             f"proxy pods: add a NetworkPolicy that selects {PROXIES} and admits the same clients"
         )
     if on_pods and not any(_admits(policy, "ingress", MANAGED, traffic) for policy in on_pods):
@@ -56,7 +56,10 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
     on_proxies = [policy for policy in egress if policy_selects(policy, MANAGED)]
     if on_proxies and not any(_admits(policy, "egress", traffic.labels, traffic) for policy in on_proxies):
         why = _why(on_proxies, "egress", traffic)
-        yield f"{_names(on_proxies)} prevents proxy pods from calling pods with its labels{why}: allow it for {PROXIES}"
+        yield (
+            f"{_names(on_proxies)} prevents proxy pods from calling pods behind the Service{why}: "
+            f"allow that egress for pods labelled {PROXIES}"
+        )
     # The proxy pods send their probes through the Service, which routes back to them during the fault.
     for direction, limiting in (
         ("ingress", [p for p in ingress if policy_selects(p, MANAGED)]),
@@ -65,7 +68,7 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
         if limiting and not any(_admits(policy, direction, MANAGED, traffic) for policy in limiting):
             yield (
                 f"{_names(limiting)} prevents proxy pods from calling each other{_why(limiting, direction, traffic)}, "
-                f"so their measurements would fail: admit {PROXIES} to {PROXIES} ({direction})"
+                f"so their measurements would fail: allow {direction} traffic between pods labelled {PROXIES}"
             )
     on_clients = [policy for policy in egress if policy not in for_proxies]
     cut_off = [
@@ -74,7 +77,10 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
         if _admits(policy, "egress", traffic.labels, traffic) and not _admits(policy, "egress", MANAGED, traffic)
     ]
     if cut_off:
-        yield f"{_names(cut_off)} lets clients call its pods, but not the proxy pods: allow calls to {PROXIES}, too"
+        yield (
+            f"{_names(cut_off)} lets clients call the Service's pods, but not the proxy pods: "
+            f"also allow egress to pods labelled {PROXIES}"
+        )
 
 
 def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int) -> Iterator[str]:
@@ -84,13 +90,19 @@ def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int)
         policy for policy in policies if "Ingress" in policy_types(policy) and policy_selects(policy, MANAGED)
     ]
     if on_proxies and not any(_admits(policy, "ingress", {}, traffic) for policy in on_proxies):
-        yield f"{_names(on_proxies)} prevents clients from calling the proxy pods: admit all pods to {PROXIES}"
+        yield (
+            f"{_names(on_proxies)} prevents clients from calling the proxy pods: "
+            f"allow ingress from all pods to pods labelled {PROXIES}"
+        )
 
     egress = [policy for policy in policies if "Egress" in policy_types(policy)]
     admitting = [policy for policy in egress if _admits(policy, "egress", MANAGED, traffic)]
     cut_off = [policy for policy in egress if policy not in admitting and _has_addresses(policy, "egress", traffic)]
     if cut_off and not any(policy_selects(policy, {}) for policy in admitting):
-        yield f"{_names(cut_off)} lets clients call the host, but not the proxy pods: allow calls to {PROXIES}, too"
+        yield (
+            f"{_names(cut_off)} lets clients call the host, but not the proxy pods: "
+            f"also allow egress to pods labelled {PROXIES}"
+        )
 
 
 def _why(policies: Sequence[Json], direction: str, traffic: Traffic) -> str:
@@ -113,7 +125,7 @@ def _names(policies: Sequence[Json]) -> str:
 
 
 def _matches(selector: Mapping[str, object] | None, labels: Labels) -> bool:
-    """Return whether a selector matches. A missing selector matches everything, and an invalid one nothing."""
+    """Return whether a selector matches. A missing selector matches everything; an invalid one matches nothing."""
     try:
         return compile_selector(selector or {})(labels)
     except ValueError:

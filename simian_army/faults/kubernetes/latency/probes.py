@@ -1,7 +1,7 @@
 """Choose the probe that measures the response time of a Service or an external host.
 
-For a Service this is an HTTP request, by default the one from its readiness probe. For a host it is a *greeting*: the
-shortest message that the server responds to without authentication.
+For a Service this is an HTTP request, by default the one that its pods' readiness probe sends. For a host it is a
+*greeting*: the shortest message that the server responds to without authentication.
 """
 
 from __future__ import annotations

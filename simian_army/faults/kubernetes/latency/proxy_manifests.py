@@ -64,7 +64,7 @@ class ProxyPodPlan(Value):
 
 
 def deployment(metadata: Json, labels: Json, plan: ProxyPodPlan, settings: ProxyPodSettings) -> dict[str, Any]:
-    """Return the Deployment. Its pods inherit its annotations and are selected by ``labels``."""
+    """Return the proxy Deployment. Its pods inherit its annotations and are selected by ``labels``."""
     pod_metadata = {
         "labels": {**metadata["labels"], **_NO_MESH_LABELS},
         "annotations": {**metadata["annotations"], **_NO_MESH_ANNOTATIONS, **_MOVABLE},
@@ -91,7 +91,7 @@ def pod_of(manifest: Json) -> dict[str, Any]:
 
 
 def disruption_budget(metadata: Json, labels: Json) -> dict[str, Any]:
-    """Return the PodDisruptionBudget that keeps one proxy pod running if both nodes are drained."""
+    """Return the PodDisruptionBudget that keeps one proxy pod running if both pods' nodes are drained."""
     spec = {"minAvailable": 1, "selector": {"matchLabels": dict(labels)}}
     return {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": dict(metadata), "spec": spec}
 

@@ -88,7 +88,7 @@ class Reports(Value):
 def new_selector(fault: Fault, now: datetime, keys: Iterable[str] = ()) -> dict[str, str]:
     """Return a selector for the proxy pods of a fault that begins now.
 
-    - Its value is new for each fault. Pods of an earlier fault may exist for minutes after it, and must get no traffic.
+    - Its value is new for each fault, because an earlier fault's pods may linger for minutes and must get no traffic.
     - It reuses the ``keys`` of the Service's original selector, because `kubectl apply`, Helm 3 and Argo CD merge
       selectors. With the same keys, a merge restores the original. With a new key, the result would match no pod.
     """
@@ -110,7 +110,7 @@ class ProxyPods(Value):
             Refused: the pods would not start, or would start too late.
         """
         if (hold := self.fault.hold.total_seconds()) <= REVERT_SECONDS + _LAST_SECONDS:
-            problem = "proxy pods need more time to start and to end the fault"
+            problem = "proxy pods need more time than that to start up and then end the fault"
             raise Refused(f"{self.fault.target}: hold is {hold:g} s, and {problem}; set hold to 30s or more")
         metadata = {**self._place(created_object_name(self.fault)), "annotations": {}}
         spec = SidecarSpec((ProxiedPort("any", 1024, ""),), (), until=self.port.clock.now(), seconds=0)
@@ -191,7 +191,7 @@ class ProxyPods(Value):
             if sum(map(is_ready, pods)) >= COUNT:
                 return
             if clock.monotonic() >= deadline:
-                problems = "; ".join(dict.fromkeys(self._problems(name, pods))) or "no reason is known"
+                problems = "; ".join(dict.fromkeys(self._problems(name, pods))) or "the cause is unknown"
                 ready = f"{sum(map(is_ready, pods))} of {COUNT} proxy pods were ready after {seconds:.0f} s"
                 raise Refused(f"{self.fault.target}: {ready}: {problems}")
             clock.wait(threading.Event(), pause)
@@ -233,7 +233,7 @@ class ProxyPods(Value):
         return Reports(sum(map(is_ready, pods)), next(specs, None), tuple(statuses), problem)
 
     def _annotate(self, annotation: str, pods: Sequence[Json]) -> list[SimianError]:
-        """Set an annotation on each pod to the current time, and return any errors."""
+        """Annotate each pod with the current time, and return any errors."""
         value = self.port.clock.now().isoformat(timespec="seconds")
         path = f"/metadata/annotations/{annotation.replace('/', '~1')}"
         operation = {"op": "add", "path": path, "value": value}
@@ -272,7 +272,7 @@ _OTHER_PODS = frozenset({"BestEffort", "Terminating"})
 
 
 def expect_room(port: KubernetesNearPort, namespace: str, spec: Json, count: int) -> None:
-    """Check that quotas leave room for ``count`` pods with this spec. Each of their containers has requests and limits.
+    """Check that quotas leave room for ``count`` pods with this spec, whose containers all set requests and limits.
 
     The API server counts pods only when they are created, so a dry run of the Deployment does not check quotas. Quotas
     for priority classes are ignored, because the pods' class is not known until they are created.

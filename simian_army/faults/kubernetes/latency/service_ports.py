@@ -22,7 +22,7 @@ def port_numbers(name: str, pods: Sequence[Json]) -> list[int]:
 
 
 def port_names(number: int, pods: Sequence[Json]) -> list[str]:
-    """Return the names that refer only to this TCP port in these pods."""
+    """Return the port names that resolve to this TCP port, and to no other, in these pods."""
     ports = [port for pod in pods for container in containers_of(pod) for port in items_at(container, ("ports",))]
     tcp = [port for port in ports if port.get("protocol", "TCP") == "TCP" and port["containerPort"] == number]
     names = {str(port["name"]) for port in tcp if port.get("name")}
@@ -30,7 +30,7 @@ def port_names(number: int, pods: Sequence[Json]) -> list[str]:
 
 
 def named_ports(service: Json, pods: Sequence[Json]) -> dict[str, int]:
-    """Return the number of each target port that has a name, in the Service or in its pods.
+    """Map each target port's name to its number, whether the Service or its pods name the port.
 
     Proxy pods use the same port numbers and names as the Service's pods, because a NetworkPolicy may use either.
     """

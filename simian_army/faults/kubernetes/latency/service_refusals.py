@@ -29,11 +29,11 @@ PERMISSIONS = (
 
 
 def expect_suitable(port: KubernetesServicePort, fault: Fault, service: Json) -> None:
-    """Check that proxy pods can be put in front of a Service, the target of the fault.
+    """Check that proxy pods can be put in front of the Service that the fault targets.
 
     Raises:
         Refused: the Service is unsuitable. The message lists every reason, each with an alternative.
-        Forbidden, PlatformError: an object that the checks need cannot be read.
+        Forbidden, PlatformError: an object required by the checks cannot be read.
     """
     expect_unmarked(str(fault.target), service)
     reasons = [*_service_reasons(service)] or [*_cluster_reasons(port, service)]
@@ -43,7 +43,7 @@ def expect_suitable(port: KubernetesServicePort, fault: Fault, service: Json) ->
 
 OTHER = "choose another Service"
 _LOCAL = "nodes without a proxy pod would drop its traffic; set it to Cluster"
-_ZONES = "its traffic would leave the zone, which takes longer and may cost money; remove it"
+_ZONES = "its traffic would leave the zone, which takes longer and may cost money; remove this setting"
 _ROLLOUT = f"Argo Rollouts changes its selector; {OTHER} that no Rollout refers to"
 
 UNFIT_SPEC: Mapping[str, tuple[object, str]] = {
@@ -136,7 +136,7 @@ def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str
 def _pod_problems(pod: Json) -> Iterator[str]:
     for name in (container["name"] for container in containers_of(pod)):
         if name in MESHES:
-            yield f"runs {name}: its mesh may reject the proxy pods, which are not part of it; {MESHES[name]}"
+            yield f"runs {name}: its mesh may reject the proxy pods, which run outside the mesh; {MESHES[name]}"
     redirection = value_at(pod, ("metadata", "annotations", "ambient.istio.io/redirection"))
     if redirection == "enabled" or value_at(pod, ("metadata", "labels", "istio.io/dataplane-mode")) == "ambient":
         yield "is in Istio's ambient mesh, which may reject proxy pods; use route-fault if the mesh has a waypoint"
@@ -148,7 +148,7 @@ def _pod_problems(pod: Json) -> Iterator[str]:
 
 
 def _port_reasons(service: Json, pods: Sequence[Json], policies: Sequence[Json]) -> Iterator[str]:
-    """Yield the reasons for refusal that concern ports: proxy pods cannot listen on them, or a policy interferes."""
+    """Yield a reason for refusal if proxy pods cannot listen on a port, or if a NetworkPolicy would interfere."""
     different = {frozenset(labels.items()): labels for labels in (pod["metadata"]["labels"] for pod in pods)}
     for entry in items_at(service, ("spec", "ports")):
         target = target_port(entry)

@@ -1,4 +1,4 @@
-"""Detect sticky sessions, which pin each client to one pod and which proxy pods cannot preserve.
+"""Detect sticky sessions, which pin each client to one pod. Proxy pods cannot preserve them.
 
 ``GATEWAYS`` are the resources that route external clients to pods, and ``POLICIES`` those that configure how a gateway
 chooses a pod. Gateways read the Service's endpoints, so they would pin a client to a proxy pod, which forwards to any
@@ -37,7 +37,7 @@ POLICIES: Mapping[str, Resource] = {
     "backendtrafficpolicies.gateway.envoyproxy.io": Resource("BackendTrafficPolicy"),
 }
 
-REASON = "proxy pods would send clients to other pods, which do not know their sessions; choose another Service"
+REASON = "proxy pods would send clients to other pods, which do not have their sessions; choose another Service"
 
 AFFINITY: Mapping[str, object] = {
     "nginx.ingress.kubernetes.io/affinity": "cookie",
@@ -63,7 +63,7 @@ _HASHES = (
 class Route(Value):
     """An object that routes traffic to a Service, such as an Ingress.
 
-    Each entry of ``paths`` is one reference to the Service, preceded by the JSON objects that contain it.
+    Each entry of ``paths`` lists the nested JSON objects that lead to one reference to the Service, outermost first.
     """
 
     kind: str
@@ -119,7 +119,7 @@ def _sticky_setting(path: Sequence[Json]) -> str:
 def default_cookies(routes: Sequence[Route]) -> Iterator[str]:
     """Yield a warning for each OpenShift Route that has session cookies enabled, which is the default.
 
-    This is not a refusal, because the application may not depend on the cookies.
+    The fault is not refused, because the application may not depend on the cookies.
     """
     for route in routes:
         if route.kind == "Route" and route.annotations.get(_NO_COOKIES) != "true":

@@ -19,7 +19,7 @@ _PEER_FIELDS = {"Ingress": "from", "Egress": "to"}
 
 
 class Isolation(Value):
-    """The scope of a partition: pods with all labels in ``peers``, the networks in ``cidrs``, or else everything.
+    """What a partition blocks: pods with all the labels in ``peers``, the networks in ``cidrs``, or else everything.
 
     ``directions`` are the policy types, ``Ingress`` and ``Egress``.
     """
@@ -133,7 +133,7 @@ def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
     ``enforcer`` names the DaemonSet as NAMESPACE/NAME. If it is empty, the known plugins are tried.
 
     The DaemonSet must be ready on all of its nodes, because finding its pod on the target's node would need more
-    permissions. A DaemonSet that we may not read counts as missing.
+    permissions. A DaemonSet that we are not allowed to read counts as missing.
     """
     namespace, _, name = enforcer.partition("/")
     wanted = {namespace: frozenset({name})} if enforcer else KNOWN_ENFORCERS
@@ -144,7 +144,7 @@ def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
             detail = f"probably enforced: {daemon_set} is ready on {ready} of {nodes} nodes"
             return Evidence(holds=True, detail=detail)
     if not rollouts:
-        detail = "no known network plugin enforces policies here; name yours in the `enforcer` parameter"
+        detail = "no known network plugin enforces policies here; name your plugin's DaemonSet in `enforcer`"
         return Evidence(holds=False, detail=detail)
     states = ", ".join(f"{daemon_set} is ready on {ready} of {nodes} nodes" for daemon_set, ready, nodes in rollouts)
     return Evidence(

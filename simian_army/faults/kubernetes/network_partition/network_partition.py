@@ -31,9 +31,9 @@ _LABEL_PATH = f"/metadata/labels/{LABEL.replace('/', '~1')}"
 class NetworkPartition(KubernetesFault):
     """Cut a pod off from the network with a NetworkPolicy.
 
-    - Takes effect once the policy selects the pod and a known enforcing network plugin (or `enforcer`) is ready on
-      every node. No traffic is sent to verify it.
-    - Established connections may stay open; that depends on the plugin.
+    - Takes effect once the policy selects the pod and a network plugin known to enforce policies (or `enforcer`) is
+      ready on every node. No traffic is sent to verify the partition.
+    - Established connections may stay open, depending on the plugin.
     - Denied for host-network pods, and if another NetworkPolicy selects the pod in a direction to be blocked, because
       policies are additive.
     - With `cidrs`, some plugins (Cilium) match only addresses outside the cluster. With those plugins, the pod is also
@@ -47,7 +47,7 @@ class NetworkPartition(KubernetesFault):
     restores = ("metadata.labels",)
     without_agent = "the fault remains until the pod is replaced, an agent starts, or you revert it"
     params = {
-        "direction": Param(str, "which traffic is cut off", default="both", choices=tuple(DIRECTIONS)),
+        "direction": Param(str, "the direction of the traffic to block", default="both", choices=tuple(DIRECTIONS)),
         "peers": Param(
             dict[str, str],
             "cut the pod off only from pods with these labels (in any namespace) and from anything that is not a pod",
@@ -59,13 +59,13 @@ class NetworkPartition(KubernetesFault):
             example=["10.1.0.0/16"],
         ),
         "enforcer": Param(
-            str, "DaemonSet that enforces policies, as NAMESPACE/NAME; known network plugins are found by default"
+            str, "DaemonSet that enforces policies, as NAMESPACE/NAME; by default, known network plugins are detected"
         ),
     }
     undo = {
         "label": f"the value of the label {LABEL} that the fault puts on the pod",
-        "struck": "the target that the fault's mark is signed for",
-        "bearers": "the policy that the fault creates, as kind/namespace/name; it has the mark too",
+        "struck": "the target named in the signature of the fault's mark",
+        "bearers": "the policy that the fault creates, as kind/namespace/name; it also carries the fault's mark",
     }
     permissions = (
         *allow("get,patch", "pods"),
@@ -106,7 +106,7 @@ class NetworkPartition(KubernetesFault):
     def observe(self, fault: Fault) -> Evidence:
         pod, policy = self.port.get(fault.target), CreatedObject(self.port, POLICY, fault)
         if pod is None or _label(pod) != policy.name:
-            return Evidence(holds=False, detail="the pod is gone or does not have our label")
+            return Evidence(holds=False, detail="the pod is gone or does not have the fault's label")
         if policy.read() is None:
             return Evidence(holds=False, detail="the policy is gone")
         enforced = observe_enforcement(self.port, fault.params.get("enforcer") or "")

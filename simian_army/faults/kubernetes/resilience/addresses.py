@@ -29,9 +29,9 @@ _OTHER_PROTOCOLS = ("grpc", "h2c", "http2", "kubernetes.io/h2c", "redis", "mysql
 
 
 class Endpoint(Value):
-    """The container ``port`` to test. Without a ``path``, only connections are opened.
+    """The container ``port`` to test. Without a ``path``, the test only opens connections.
 
-    ``lacks_path`` is True if the port is known to serve HTTP, so that connections alone prove too little.
+    ``lacks_path`` is True if the port is known to serve HTTP but no path is set; connections alone then prove little.
     ``is_readiness_path`` is True if a readiness probe requests the same path.
     """
 
@@ -73,7 +73,7 @@ class Dependency(Value):
 
 
 def find_endpoint(workload: Workload, services: Iterable[Json], params: Json) -> Endpoint:
-    """Return the target port of the workload's Service, or the port that ``params`` name.
+    """Return the target port of the workload's Service, or the port specified in ``params``.
 
     Raises:
         Refused: no Service selects the pods, or the port or path is invalid.
@@ -93,7 +93,7 @@ def find_endpoint(workload: Workload, services: Iterable[Json], params: Json) ->
         raise Refused(f"its pods have no port {maybe_quoted(str(port.get('targetPort')))}; use --port with {known}")
     path = str(params.get("request") or "")
     if not path and (path := annotated_path(workload.obj, service)) and not is_path(path):
-        raise Refused(f"the annotation {REQUEST} must be only a path, such as /products")
+        raise Refused(f"the annotation {REQUEST} must contain only a path, such as /products")
     protocol, probes = _protocol(port), list(_http_probes(workload.template, number))
     is_other = protocol.startswith(_OTHER_PROTOCOLS)
     return Endpoint(
@@ -119,7 +119,7 @@ def used_ports(template: Json, endpoint: Endpoint) -> set[int]:
 def find_dependencies(
     port: KubernetesResiliencePort, workload: Workload, services: Sequence[Json], params: Json
 ) -> list[Dependency]:
-    """Return the dependencies that the parameters and the workload's annotation list.
+    """Return the dependencies listed in the parameters and in the workload's annotation.
 
     If the ``attended`` parameter is set, the result also includes Services named in the pod template or its ConfigMaps.
     """

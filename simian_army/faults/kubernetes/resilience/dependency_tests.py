@@ -28,7 +28,7 @@ RATE = 5
 
 
 class Stage(NamedTuple):
-    """The result of one stage. ``container`` is the one that has the weakness, if that is known."""
+    """The result of one stage. ``container`` names the container that has the weakness, if known."""
 
     evidence: str
     found: Weakness | None = None
@@ -55,7 +55,7 @@ def expect_connection(pod: RunningPod, dependency: Dependency) -> None:
             "use --request with a path that needs this dependency, and make the pod call it by host name"
         )
     if pod.tick.unreachable:
-        raise NotTested(f"the sidecar cannot reach {dependency.name}; check that it is up and that policies allow it")
+        raise NotTested(f"the sidecar cannot reach {dependency.name}; check that it is up and that no policy blocks it")
 
 
 def refuse(pod: RunningPod, dependency: Dependency, endpoint: Endpoint) -> Stage:
@@ -79,7 +79,7 @@ def refuse(pod: RunningPod, dependency: Dependency, endpoint: Endpoint) -> Stage
                 f"({failed} of {len(requests)} {endpoint.noun} failed)"
             )
             if window > quiet:
-                evidence += f", but its liveness probe takes longer to fail than the {quiet:g} s tested"
+                evidence += f", but its liveness probe takes longer to fail than the {quiet:g} s that the test lasted"
                 return Stage(evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY,), is_complete=False)
             return Stage(
                 evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY, WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY)
@@ -148,7 +148,7 @@ def hang(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
     if not gave_up and len(requests) < ENOUGH:
         return Stage("too few requests finished while the dependency hung", is_complete=False)
     what = "gave up after" if gave_up else f"served all {len(requests)} requests within"
-    evidence = f"{what} {longest():.1f} s while it hung"
+    evidence = f"{what} {longest():.1f} s while the dependency hung"
     return Stage(evidence, None, (WeaknessId.NO_TIMEOUT,))
 
 
@@ -158,7 +158,7 @@ def _explain_restart(pod: RunningPod, before: Mapping[str, int], after: str, *, 
     if killed := pod.containers_with_event("Killing", fresh=True):
         if not is_quiet:
             return Stage(
-                f"a probe restarted container {killed[0]}, possibly because of our requests", is_complete=False
+                f"a probe restarted container {killed[0]}, possibly because of the test requests", is_complete=False
             )
         # An eviction by the kubelet causes the same Event, but no restart.
         name, earlier = killed[0], before.get(killed[0], 0)
@@ -175,7 +175,7 @@ def _explain_restart(pod: RunningPod, before: Mapping[str, int], after: str, *, 
 
 
 def _liveness_window(pod: RunningPod) -> float:
-    """Return the seconds from now within which a failing liveness probe restarts its container."""
+    """Return the maximum time, in seconds from now, that a failing liveness probe takes to restart its container."""
 
     def seconds(probe: dict[str, int]) -> float:
         period, timeout = probe.get("periodSeconds", 10), probe.get("timeoutSeconds", 1)

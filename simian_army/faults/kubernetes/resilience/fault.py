@@ -67,8 +67,8 @@ class PodForTests(CreatedObject):
 class ResilienceTests(KubernetesFault):
     """Test how a workload starts, stops and handles failing dependencies, on one extra pod that gets no traffic.
 
-    - `simian test` and the `resilience` monkey use it; see [Test a service](../guides/test-a-service.md).
-    - It needs the label `simian-army/resilience=enabled` on the workload itself.
+    - `simian test` and the `resilience` monkey use this fault; see [Test a service](../guides/test-a-service.md).
+    - Requires the label `simian-army/resilience=enabled` on the workload itself.
     """
 
     name = TEST_POD

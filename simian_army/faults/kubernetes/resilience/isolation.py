@@ -1,4 +1,4 @@
-"""Isolate a test pod from Services, controllers and disruption budgets, while keeping its network policies."""
+"""Isolate a test pod from Services, controllers and disruption budgets, while its network policies still apply."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ Their selectors are not parsed, so the test pod keeps every label that such a po
 class Isolation(Value):
     """The test pod's ``labels`` and ``priority_class``.
 
-    ``gated_because`` is set if Services or budgets still select the pod, so that a readiness gate must keep it unready.
+    ``gated_because`` explains why Services or disruption budgets still select the pod. If it is set, a readiness gate
+    must keep the pod unready.
     """
 
     labels: Mapping[str, str]
@@ -80,7 +81,7 @@ SELECTS_ALL = "a PodDisruptionBudget selects the test pod regardless of its labe
 
 
 def _first(reasons: Sequence[str]) -> str:
-    return reasons[0] if reasons else "removing labels from the test pod does not prevent that"
+    return reasons[0] if reasons else "this cannot be prevented by removing labels from the test pod"
 
 
 def _keys(selector: Json | None) -> Iterator[str]:
@@ -102,7 +103,7 @@ def _policy_needs(port: KubernetesResiliencePort, namespace: str, original: Labe
                 return f"NetworkPolicy {at(policy, 'metadata.name')} needs the label {key}"
         for resource, found in others.items():
             if isinstance(found, PlatformError):
-                return f"{resource} cannot be listed, and may need the label {key}"
+                return f"{resource} cannot be listed, and one of them may need the label {key}"
             for policy in found:
                 if key in json.dumps([policy.get("spec"), policy.get("specs")]):
                     return f"{resource} {at(policy, 'metadata.name')} may need the label {key}"
@@ -134,7 +135,7 @@ def _priority_class(port: KubernetesResiliencePort) -> str:
     """
     classes = port.list_each([PRIORITY_CLASSES], "")[PRIORITY_CLASSES]
     if isinstance(classes, PlatformError):
-        raise Refused(f"it is unknown whether the test pod could preempt another pod: {classes}")
+        raise Refused(f"cannot determine whether the test pod could preempt another pod: {classes}")
     lowest = min([0, *(int(each["value"]) for each in classes)])  # pods without a class may have priority 0
 
     def is_harmless(each: Json) -> bool:

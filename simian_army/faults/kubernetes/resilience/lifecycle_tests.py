@@ -32,16 +32,16 @@ _KILLED = 137
 _SAME_AS_REAL = "check that a new pod of this workload can start"
 
 ADVICE = {
-    WeaknessId.DROPS_REQUESTS: "Keep serving for a few seconds after the deletion, until kube-proxy and load balancers "
-    "have removed the pod: add a preStop sleep, or delay the shutdown after SIGTERM.",
+    WeaknessId.DROPS_REQUESTS: "Keep serving for a few seconds after the pod is deleted, until kube-proxy and load "
+    "balancers have removed it: add a preStop sleep, or delay the shutdown after SIGTERM.",
     WeaknessId.IGNORES_SIGTERM: "Handle SIGTERM: finish open requests, close clients and timers, and exit. If a shell "
-    "starts the program, use `exec`, so that the signal reaches it.",
+    "starts the program, use `exec`, so that the signal reaches the program.",
     WeaknessId.READY_TOO_EARLY: "Add a readiness probe that succeeds only once the application can serve requests.",
-    WeaknessId.KILLED_WHILE_STARTING: "Add a startup probe that allows for the slowest start.",
+    WeaknessId.KILLED_WHILE_STARTING: "Add a startup probe that allows for the slowest startup.",
     WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY: "Make the liveness probe check only the process, not its dependencies.",
     WeaknessId.CRASHES_WITHOUT_DEPENDENCY: "Handle connection errors: fail the request, keep running, and reconnect.",
     WeaknessId.NO_TIMEOUT: "Set connect and read timeouts on the client for this dependency.",
-    WeaknessId.NO_RECONNECT: "Discard a connection after an error and open a new one, or use a pool that does.",
+    WeaknessId.NO_RECONNECT: "Discard a connection after an error and open a new one, or use a pool that does so.",
 }
 
 
@@ -109,7 +109,7 @@ def check_startup(pod: RunningPod, endpoint: Endpoint) -> ResilienceTest:
     early = [request for request in requests if failures and request.start <= failures[-1].start]
     if len(failures) >= ENOUGH and requests[0].error and len(failures) >= 0.8 * len(early):
         seconds = failures[-1].end - pod.ready
-        evidence = f"{len(failures)} {endpoint.noun} failed in the {seconds:.1f} s after it reported ready"
+        evidence = f"{len(failures)} {endpoint.noun} failed in the {seconds:.1f} s after the pod became ready"
         evidence += f" ({usual_error(failures)})"
         return ResilienceTest(STARTUP, "", evidence, (weakness(WeaknessId.READY_TOO_EARLY, evidence),), ruled_out)
     evidence = f"{ready}; {_failed(requests, endpoint)}"
@@ -132,7 +132,7 @@ def check_shutdown(pod: RunningPod, endpoint: Endpoint, drain: float) -> Resilie
     serving, drops = _judge_serving(requests, deleted, drain, endpoint)
     exiting, ignores = _judge_exit(pod, deleted, grace, is_capped=grace < own_grace)
     if ignores and requests and requests[-1].start - deleted > drain + LOG_DELAYS[0] + 1:
-        exiting, ignores = "was killed, possibly because our requests continued for too long; run the test again", None
+        exiting, ignores = "was killed, possibly because test requests continued too long; run the test again", None
     if drops is False and endpoint.lacks_path:
         serving, drops = f"{serving} ({NO_PATH})", None
     verdicts = {WeaknessId.DROPS_REQUESTS: (serving, drops), WeaknessId.IGNORES_SIGTERM: (exiting, ignores)}
@@ -176,7 +176,7 @@ def start_last_requests(pod: RunningPod, drain: float) -> float:
 def _judge_serving(
     requests: Sequence[Request], deleted: float, drain: float, endpoint: Endpoint
 ) -> tuple[str, bool | None]:
-    """Return the evidence, and whether the pod stopped serving too early; None if that is unknown."""
+    """Return the evidence, and whether the pod stopped serving too early (None if unknown)."""
     last = max((number for number, request in enumerate(requests) if not request.error), default=-1)
     served, lost = requests[: last + 1], requests[last + 1 :]
     served_until = max((request.end for request in served if not request.error), default=deleted)
@@ -194,7 +194,7 @@ def _judge_serving(
 
 
 def _judge_exit(pod: RunningPod, deleted: float, grace: int, *, is_capped: bool) -> tuple[str, bool | None]:
-    """Return the evidence, and whether a container had to be killed; None if that is unknown."""
+    """Return the evidence, and whether a container had to be killed (None if unknown)."""
     ends = {name: at(status, "state.terminated") or {} for name, status in pod.statuses().items()}
     # The kubelet makes up an exit code, with another reason, for a container that it has lost track of.
     if not ends or not all(

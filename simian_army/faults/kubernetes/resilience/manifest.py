@@ -76,9 +76,9 @@ class PodDesign(Value):
         for port in sorted(used_ports(template, self.endpoint) & {*dependency.ports}):
             if not _move_port(spec, dependency, port):
                 remedy = (
-                    f"write {dependency.name}:{port} in an environment variable, so that the test can change the port"
+                    f"put {dependency.name}:{port} in an environment variable, so that the test can change the port"
                 )
-                return replace(dependency, problem=f"the application listens on port {port} itself; {remedy}")
+                return replace(dependency, problem=f"the application itself listens on port {port}; {remedy}")
         return dependency
 
     def _redirect(self, spec: dict[str, Any], dependency: Dependency) -> Iterator[Json]:
@@ -131,7 +131,7 @@ def step_text(number: int, mode: str, rate: float, parallel: int, seconds: float
 
 
 def _keep_label_value(variable: dict[str, Any], labels: Mapping[str, str]) -> None:
-    """Replace a reference to one of the pod's labels with its value, because the test pod may lack that label."""
+    """Replace a reference to a pod label with the label's value, because the test pod may lack that label."""
     found = re.fullmatch(r"metadata\.labels\['(.+)'\]", str(at(variable, "valueFrom.fieldRef.fieldPath")))
     if found and found[1] in labels:
         del variable["valueFrom"]

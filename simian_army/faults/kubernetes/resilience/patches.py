@@ -38,7 +38,7 @@ class TemplateChange(Value):
         return changed
 
     def for_workload(self, source: Json, verified: str) -> VerifiedPatch | None:
-        """Return the change as a patch of the workload; None if its template no longer has these containers."""
+        """Return the change as a patch for the workload; None if its template no longer has the changed containers."""
         operations: list[Json] = []
         spec: dict[str, Any] = {} if self.grace is None else {_GRACE: self.grace}
         operations += [{"op": "add", "path": f"/spec/template/spec/{_GRACE}", "value": self.grace}] if spec else []

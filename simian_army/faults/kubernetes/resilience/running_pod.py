@@ -66,7 +66,8 @@ class RunningPod(Struct):
     """A test pod as of the last poll. All times are on the node's clock, unless they are described as monotonic.
 
     - ``obj``: the pod. ``tick``: the sidecar's latest state. ``requests``: all finished requests.
-    - ``started``, ``ready``: when the application's containers were first running, and first ready; 0 until then.
+    - ``started``, ``ready``: when the application's containers first started running and first became ready;
+      0 until then.
     """
 
     port: KubernetesResiliencePort
@@ -102,7 +103,7 @@ class RunningPod(Struct):
         ]
 
     def statuses(self) -> Mapping[str, Json]:
-        """Return the status of each of ``containers`` that has one, by name."""
+        """Return the status of each container in ``containers``, by name. Containers without a status are omitted."""
         names = {each["name"] for each in self.containers}
         return {name: status for name, status in _statuses(self.obj) if name in names}
 
@@ -144,7 +145,8 @@ class RunningPod(Struct):
         """Poll until the condition holds, and return whether it did within ``seconds``.
 
         Raises:
-            NotTested: the pod or its sidecar was lost. Stopped: the run has ended.
+            NotTested: the pod or its sidecar was lost.
+            Stopped: the run has ended.
         """
         deadline = self.port.clock.monotonic() + seconds
         while not condition():
@@ -156,7 +158,7 @@ class RunningPod(Struct):
         return True
 
     def send_step(self, mode: str, rate: float = 0, parallel: int = 1, seconds: float = 0) -> float:
-        """Send the sidecar its next step, wait until it takes effect, and return the node's time at which it began."""
+        """Send the sidecar its next step, wait until the step takes effect, and return its start time on the node."""
         self._step += 1
         value = step_text(self._step, mode, rate, parallel, seconds)
         self.port.patch(
@@ -220,7 +222,7 @@ class RunningPod(Struct):
             raise NotTested(f"Kubernetes stopped the test pod: {one_line(waiting_reason(self.obj), 200)}")
         if ended := at(dict(_statuses(self.obj)).get(SIDECAR, {}), "lastState.terminated"):
             raise NotTested(
-                f"the sidecar exited with code {ended.get('exitCode')}; check that resilience.image has python3"
+                f"the sidecar exited with code {ended.get('exitCode')}; check that resilience.image contains python3"
             )
 
     def _read_log(self) -> None:

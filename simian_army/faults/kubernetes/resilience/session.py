@@ -57,7 +57,7 @@ class ResiliencePlan(Value):
 
     @property
     def first_dependency(self) -> Dependency | None:
-        """The dependency that goes through the first test pod's sidecar; None unless only dependencies are tested."""
+        """The dependency routed through the first test pod's sidecar; None unless only dependencies are tested."""
         if any(test.name != DEPENDENCY for test in self.report.tests):
             return None
         return next((each for each in self.dependencies if not each.problem), None)
@@ -66,7 +66,7 @@ class ResiliencePlan(Value):
 class Session(Struct):
     """One run of a test plan. ``create`` creates a test pod, and ``pod`` is the current one; only one exists at a time.
 
-    ``is_unused`` is True until a test has taken the first pod. ``is_serving`` is True while the pod has served requests
+    ``is_unused`` is True until a test has used the first pod. ``is_serving`` is True while the pod has served requests
     without errors, has no dependency routed through its sidecar, and is not being deleted.
     """
 
@@ -199,7 +199,7 @@ class Session(Struct):
         yield dependency_tests.hang(pod, dependency, settings.hang.total_seconds())
 
     def _try_fix(self, found: Weakness, change: TemplateChange | None, repeat: Callable[[Json], Stage]) -> Weakness:
-        """Repeat a test on a changed pod, and attach the patch only if the test then passes."""
+        """Repeat a test on a pod with ``change`` applied, and attach the patch only if the test then passes."""
         if change is None:
             return found
         self.progress.update(self.report, f"trying {change.summary}")

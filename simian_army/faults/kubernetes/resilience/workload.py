@@ -19,8 +19,8 @@ _DISKS = frozenset(
 )
 _NO_SURGE = (0, "0", "0%")
 _UNSUITABLE = {
-    "statefulset": "the pods of a StatefulSet have an identity and storage of their own, so an extra pod is unsafe",
-    "daemonset": "a DaemonSet runs one pod on each node, so an extra one is unsafe",
+    "statefulset": "the pods of a StatefulSet have their own identity and storage, so an extra pod is unsafe",
+    "daemonset": "a DaemonSet runs one pod on each node, so an extra pod is unsafe",
 }
 
 
@@ -91,7 +91,7 @@ def _current_template(running: Json, replica_sets: Sequence[Json]) -> dict[str, 
     # An Argo Rollout reports its observed generation as a string.
     is_observed = str(at(running, "status.observedGeneration")) == str(at(running, "metadata.generation"))
     if len(active) != 1 or not is_observed or not at(running, "status.updatedReplicas"):
-        raise Refused("a rollout is in progress; run the test when it has finished")
+        raise Refused("a rollout is in progress; run the test after the rollout finishes")
     return dict(at(active[0], "spec.template"))
 
 

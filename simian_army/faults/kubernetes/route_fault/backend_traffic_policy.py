@@ -64,14 +64,14 @@ class TrafficPolicyRoutes(Routes):
             place = backend.get("namespace", fault.target.scope)
             if place != fault.target.scope or not is_service(backend, "Service"):
                 name = f"{backend.get('kind', 'Service')} {place}/{backend.get('name')}"
-                problem = f"a route points to the {name}, and the affected pods can be determined only for Services"
+                problem = f"a route points to the {name}, but the affected pods can be determined only for Services"
                 raise Refused(f"{fault.target}: {problem} in the same namespace; choose another policy")
         if not backends:
             raise Refused(f"{fault.target}: its routes have no backend Service, so no requests would be affected")
         return dict.fromkeys(str(backend["name"]) for backend in backends)
 
     def _routes(self, port: KubernetesNearPort, fault: Fault) -> Iterator[Json]:
-        """Return the routes that the policy names, which are all in its own namespace."""
+        """Yield the routes that the policy names. They are all in the policy's namespace."""
         single = value_at(self.obj, ("spec", "targetRef"))
         named = [*items_at(self.obj, ("spec", "targetRefs")), *([single] if single else [])]
         others = [str(target.get("kind")) for target in named if str(target.get("kind")).lower() not in ROUTE_KINDS]
@@ -90,11 +90,11 @@ class TrafficPolicyRoutes(Routes):
         del port, services
         accepted = [condition for condition in self.conditions() if condition.get("type") == "Accepted"]
         if not accepted:
-            problem = "no gateway has accepted it, so it has no effect"
+            problem = "no gateway has accepted the policy, so it has no effect"
             raise Refused(f"{fault.target}: {problem}; check that its routes are attached to a running gateway")
         for condition in accepted:
             if condition.get("status") != "True":
-                problem = f"a gateway does not accept it: {condition.get('message') or condition.get('reason')}"
+                problem = f"a gateway has not accepted it: {condition.get('message') or condition.get('reason')}"
                 raise Refused(f"{fault.target}: {problem}")
 
     def conditions(self) -> list[Json]:

@@ -34,7 +34,7 @@ ROUTES: Mapping[str, type[Routes]] = {
 class RouteFault(KubernetesFault):
     """Delay requests or return errors, in an Istio mesh or an Envoy Gateway.
 
-    - Adds the fault to every HTTP route of the resource, without proxy pods.
+    - Adds the fault to every HTTP route of the resource, and needs no proxy pods.
     - Takes effect once the resource has the fault and its status shows no error. No requests are measured.
     - Callers cannot be detected, so only the opt-in of the pods behind the routes is checked.
     - See [side effects and restrictions](../guides/latency.md#requests-in-a-mesh-or-gateway).
@@ -95,7 +95,7 @@ class RouteFault(KubernetesFault):
     def check_params(fault: Fault) -> None:
         """Check that ``status`` and ``grpc_status`` are not both set."""
         if fault.params.get("status") and fault.params.get("grpc_status"):
-            raise Refused(f"{fault.kind}: set either status or grpc_status, because a response can have only one")
+            raise Refused(f"{fault.kind}: set either status or grpc_status, not both: a response has only one status")
 
     def prepare(self, fault: Fault) -> Json | None:
         params = read_params(fault, self.params)
@@ -115,7 +115,7 @@ class RouteFault(KubernetesFault):
         """Warn about side effects on requests, and about any tool that would remove the fault."""
         yield from healing_warnings(fault, ROUTES[fault.target.kind].path, owners_from_undo(fault.undo or {}))
         if fault.target.kind == "virtualservice":
-            yield "during the fault, Istio will ignore the timeouts and retries of its routes"
+            yield "during the fault, Istio will ignore the timeouts and retries of the target's routes"
 
     def _services(self, fault: Fault, routes: Routes) -> Sequence[Json]:
         return read_services(self.port, fault, routes.service_names(self.port, fault))
@@ -180,7 +180,7 @@ def _is_current(condition: Json, obj: Json) -> bool:
 
 
 def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch:
-    """Return the patch that removes each route's fault if it still has one of the values in ``ours``."""
+    """Return the patch that removes each route's fault field if its value is still one of those in ``ours``."""
     fields = [field for field in ROUTES[fault.target.kind](obj).fault_fields() if field.value is not None]
     removed = [field for field in fields if field.value in ours]
     summary = (
@@ -195,5 +195,5 @@ def _expect_no_controller(fault: Fault, obj: Json) -> None:
     for owner in items_at(obj, ("metadata", "ownerReferences")):
         if owner.get("controller") is True:
             name = f"{owner.get('kind')} {owner.get('name')}"
-            problem = f"the {name} owns it, and its controller would remove the fault immediately"
+            problem = f"it is owned by the {name}, whose controller would remove the fault immediately"
             raise Refused(f"{fault.target}: {problem}; choose a target without an owner")

@@ -57,7 +57,7 @@ class Routes(Value):
         """Return the names of the routes' backend Services, which must all be in the target's namespace.
 
         Raises:
-            Refused: the routes have other backends too, or none at all.
+            Refused: a backend is not such a Service, or the routes have no backends.
         """
         raise NotImplementedError
 
@@ -87,7 +87,7 @@ def read_services(port: KubernetesNearPort, fault: Fault, names: Collection[str]
         expect_unmarked(f"{fault.target} routes to the Service {name}", present[name])  # its selector may be changed
         if not value_at(present[name], ("spec", "selector")):
             problem = "which has no selector, so the affected pods are unknown"
-            raise Refused(f"{fault.target} routes to the Service {name}, {problem}; choose a route to pods")
+            raise Refused(f"{fault.target} routes to the Service {name}, {problem}; choose a route that leads to pods")
     return [present[name] for name in names]
 
 
@@ -101,7 +101,7 @@ def pods_behind(fault: Fault, services: Iterable[Json]) -> list[Selector]:
 
 
 def references(route: Json, field: str) -> Iterator[Json]:
-    """Return the ``parentRefs`` of a route of the Gateway API, or the ``backendRefs`` of all its rules."""
+    """Return the ``parentRefs`` of a Gateway API route, or the ``backendRefs`` of all its rules."""
     parts = items_at(route, ("spec", "rules")) if field == "backendRefs" else [value_at(route, ("spec",)) or {}]
     for part in parts:
         yield from items_at(part, (field,))

@@ -79,7 +79,7 @@ class VirtualServiceRoutes(Routes):
                 shared = [parent["name"] for parent in references(route, "parentRefs") if is_service(parent)]
                 if not services.isdisjoint(shared):
                     name = f"{kind} {route['metadata']['name']}"
-                    problem = f"the {name} is for the same Service, and Istio does not define which of them wins"
+                    problem = f"the {name} applies to the same Service, and Istio does not define which one wins"
                     raise Refused(f"{fault.target}: {problem}; remove one of the two")
 
     def conditions(self) -> list[Json]:
@@ -91,7 +91,7 @@ def _service_name(fault: Fault, host: str) -> str:
     name, _, domain = host.partition(".")
     if domain in ("", f"{fault.target.scope}.svc.cluster.local"):
         return name
-    problem = f"it routes to {host}, and the affected pods can be determined only for Services in its own namespace"
+    problem = f"it routes to {host}, but the affected pods can be determined only for Services in its own namespace"
     raise Refused(f"{fault.target}: {problem}; write Service names without a domain, or choose another VirtualService")
 
 
@@ -105,5 +105,5 @@ def _expect_waypoints(fault: Fault, services: Sequence[Json]) -> None:
         labels = value_at(service, ("metadata", "labels")) or {}
         if labels.get(WAYPOINT, namespace.get(WAYPOINT)) in (None, "", "none"):
             name = service["metadata"]["name"]
-            problem = f"the Service {name} is in ambient mode without a waypoint, where Istio ignores a VirtualService"
+            problem = f"the Service {name} is in ambient mode without a waypoint, so Istio ignores its VirtualService"
             raise Refused(f"{fault.target}: {problem}; deploy a waypoint, and name it in the label {WAYPOINT}")

@@ -1,4 +1,4 @@
-"""Back up a Secret's original value during ``secret-fault``. The value is stored only in a sibling Secret."""
+"""Back up a Secret's original value during ``secret-fault``. The value is stored only in a second Secret."""
 
 from __future__ import annotations
 
@@ -38,14 +38,14 @@ def backup_name(target: Target, mark: Mark) -> str:
 def digest(target: Target, key: str, value: str) -> str:
     """Return a digest that identifies a value.
 
-    It is slow to compute and salted per Secret and key, so that short values cannot be brute-forced.
+    The digest is slow to compute and salted per Secret and key, so that short values cannot be brute-forced.
     """
     salt = f"{target.id}/{key}".encode()
     return hashlib.scrypt(value.encode(), salt=salt, dklen=16, **_COST).hex()
 
 
 def create_backup(secrets: SecretsPort, target: Target, mark: Mark, key: str, value: str) -> None:
-    """Create a backup Secret with the base64 ``value`` of ``key``. It is garbage-collected with the original Secret.
+    """Back up the base64 ``value`` of ``key`` in a new Secret, which is garbage-collected with the original.
 
     Raises:
         Conflict: the backup already exists.
@@ -91,7 +91,7 @@ class LeftoverBackups(Value):
     fleet: str
 
     def find(self) -> list[str]:
-        """Return each backup's location and how to restore its value manually."""
+        """Return a message for each backup that names it and explains how to restore its value manually."""
         backups = self.finder.find(Selector("secret", labels=f"{RUN_LABEL},{FLEET_LABEL}={self.fleet}"))
         return [_instructions(backup) for backup in sorted(backups, key=lambda backup: (backup.scope, backup.name))]
 
@@ -109,8 +109,8 @@ def _instructions(backup: Target) -> str:
     restore = f"{kubectl('patch secret {} -n {} --type=merge -p', name, backup.scope)} '{patch}'"
     delete = kubectl("delete secret {} -n {}", backup.name, backup.scope)
     return (
-        f"the Secret {backup.scope}/{backup.name} still holds the value that {key} of the Secret {name} had before "
-        f"secret-fault (run {run}) changed it: restore the value, unless it has already been restored or replaced, "
+        f"the Secret {backup.scope}/{backup.name} still holds the original value of key {key} in the Secret {name}, "
+        f"which secret-fault (run {run}) changed: restore the value, unless it has already been restored or replaced, "
         "then delete the backup:\n"
         f"    {restore}\n    {delete}"
     )

@@ -67,7 +67,7 @@ class SecretFault(KeyFault):
     - A mounted file changes within about a minute. An environment variable changes only when a pod starts.
     - The original value is [backed up in another Secret](../guides/recovery.md#secrets). The ledger, marks, logs and
       notifications hold only a salted digest.
-    - If the value is a file, [edits of its other lines](../guides/recovery.md#edits-during-a-fault) survive the revert.
+    - If the value is a file, [edits to its other lines](../guides/recovery.md#edits-during-a-fault) survive the revert.
     - Denied for immutable Secrets, TLS Secrets, service account tokens and Helm releases.
     - Denied if the Secret's type requires the value, such as an SSH key. For Docker credentials, `empty` writes `{}`.
     """
@@ -160,7 +160,7 @@ class SecretFault(KeyFault):
                 problem = (
                     f"the Secret {_backup_place(fault, mark)}, which held the original value, is gone or was changed"
                 )
-                detail = f"{problem}: correct {change} by hand; the fault's mark is then removed"
+                detail = f"{problem}: correct {change} by hand; the fault's mark will then be removed"
                 return Evidence(holds=False, detail=detail, code=Code.EDIT_CONFLICT)
         restored = restore_field(self.port, fault, mark, change)
         if restored.holds:

@@ -65,14 +65,14 @@ _SPOT_NOTICE = timedelta(minutes=2)
 
 
 class Effect(Value):
-    """An action's effect: whether it ``stops`` instances, and what ``remains`` after the experiment."""
+    """An action's effect: whether it ``stops`` instances, and which change ``remains`` after the experiment."""
 
     stops: bool
     remains: str = ""
 
 
 class Action(Value, rename="camel"):
-    """One action of a template. The values of ``targets`` refer by name to targets that the template defines."""
+    """One action of a template. The values in ``targets`` are the names of targets that the template defines."""
 
     action_id: str
     parameters: Mapping[str, str] = field(default_factory=dict)

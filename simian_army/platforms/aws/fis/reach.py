@@ -49,7 +49,7 @@ def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Tar
 
 
 class _Reach(Value):
-    """Finds the resources that a template can affect. An unreadable resource is an error, as FIS might select it."""
+    """Finds the resources that a template can affect. An unreadable one is an error, because FIS might select it."""
 
     finder: Finder
     storage: Storage
@@ -257,7 +257,7 @@ def _as_terminated(instance: Target) -> Target:
 
 
 def _filters(target: TemplateTarget, by_id: str) -> list[list[Obj]]:
-    """Return the filters for each EC2 request. IDs go in a filter, as a plain ID list fails on any unknown ID."""
+    """Return the filters for each EC2 request. IDs go in a filter, because an ID list fails on any unknown ID."""
     ids = [arn.rpartition("/")[2] for arn in target.resource_arns]
     return [[{"Name": by_id, "Values": part}] for part in parts(ids)] or [_tag_filters(target, wild=True)]
 

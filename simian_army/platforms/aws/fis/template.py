@@ -1,4 +1,4 @@
-"""The parts of an FIS experiment template that determine its behaviour. Each experiment carries a copy of them."""
+"""The parts of an FIS experiment template that determine its behaviour. Each experiment stores a copy of them."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ class TemplateTarget(Value, rename="camel"):
 
 
 class StopCondition(Value):
-    """A template's stop condition: a CloudWatch alarm, whose ARN is ``value``, unless ``source`` is ``none``."""
+    """A template's stop condition. ``value`` is the ARN of a CloudWatch alarm, unless ``source`` is ``none``."""
 
     source: str
     value: str = ""

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 class Resources(ABC):
     """One kind of target, identified by ARN. All methods propagate the errors of ``RegionClient``.
 
-    - ``group_kinds``: the ``KIND`` in ``account/region/KIND/NAME`` of the groups whose health it reports.
+    - ``group_kinds``: the kinds of group whose health this class reports (``KIND`` in ``account/region/KIND/NAME``).
     - ``is_marked_by_tags``: whether active faults leave tags on these resources, which recovery must search for.
     - ``trial_reads``: the read actions needed to find resources of this kind, each with the parameters of a cheap
       request.
@@ -52,7 +52,7 @@ class Resources(ABC):
         """Convert a description from ``get`` to a target."""
 
     def tags_to_select(self, target: Target) -> Mapping[str, str] | None:
-        """Return the tags that a selector is matched against. None means unknown, which counts as a match."""
+        """Return the tags to match a selector against, or None if they are unknown, which counts as a match."""
         return target.labels
 
     def health(self, region_client: RegionClient, group: Group) -> Health:

@@ -1,4 +1,4 @@
-"""ElastiCache replication groups, with or without cluster mode: the caches that can have replicas."""
+"""ElastiCache replication groups (the caches that can have replicas), with or without cluster mode."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _ARN = "arn:{partition}:elasticache:{region}:{account}"
 class Caches(Resources):
     """ElastiCache replication groups, as targets of the kind ``cache``.
 
-    A cache's zone is its primary's zone. In cluster mode, it has the zones of all its nodes.
+    A cache is in the zone of its primary node or, in cluster mode, in the zones of all its nodes.
 
     ``get`` adds the descriptions of the cache's nodes under ``Nodes``.
     """

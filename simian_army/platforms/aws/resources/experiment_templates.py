@@ -23,7 +23,7 @@ _NO_EXPERIMENT = "EXP0000000000000"
 
 
 class ExperimentTemplates(Resources):
-    """FIS experiment templates as targets. Templates from a list request lack the ``definition`` fact."""
+    """FIS experiment templates as targets. Those returned by a list request lack the ``definition`` fact."""
 
     kind: ClassVar[str] = KIND
     group_kinds: ClassVar[tuple[str, ...]] = (KIND,)
@@ -76,7 +76,7 @@ class ExperimentTemplates(Resources):
 
     def health(self, region_client: RegionClient, group: Group) -> Health:
         del region_client, group
-        return Health(None, 0, 0, "a template has no health of its own")
+        return Health(None, 0, 0, "an experiment template has no health status")
 
     def write_tags(self, region_client: RegionClient, arn: str, tags: Mapping[str, str]) -> None:
         region_client.act("fis", "TagResource", resourceArn=arn, tags=dict(tags))

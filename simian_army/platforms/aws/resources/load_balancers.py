@@ -91,7 +91,7 @@ class LoadBalancers(Resources):
 class TargetGroups(Resources):
     """ELB target groups.
 
-    No fault targets them directly, but a fault on a load balancer requires that its target groups have opted in.
+    No fault targets them directly, but a load balancer gets a fault only if its target groups have opted in.
     """
 
     kind: ClassVar[str] = "target-group"

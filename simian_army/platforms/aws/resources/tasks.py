@@ -60,7 +60,7 @@ class Tasks(Resources):
             yield from self._targets(cluster, levels[cluster.name], tasks)
 
     def tags_to_select(self, target: Target) -> Mapping[str, str] | None:
-        """Return the task's tags merged with its service's and cluster's, which ECS does not propagate by default."""
+        """Merge the tags of the task, its service and its cluster, because ECS does not propagate tags by default."""
         if any(level.labels is None for level in target.levels):
             return None  # keep the task, so that the opt-in guard reports why it is denied
         nearest_last = (*(level.labels or {} for level in reversed(target.levels)), target.labels)
