@@ -9,6 +9,7 @@ from random import Random
 from typing import TypeAlias, TypeVar
 
 from simian_army import Json, Target
+from simian_army.core.targets import SortedTargets
 
 Mode: TypeAlias = Mapping[str, int] | str
 """The number of targets to select, as written in the configuration: ``{"fixed": 2}`` or ``"all"``."""
@@ -39,7 +40,7 @@ def count_for(mode: Mode, *, grouped: bool = False) -> Count:
 
 def shuffled(targets: Iterable[Target], rng: Random) -> Iterator[Target]:
     """Yield the targets in a random order that depends on the seed, but not on the input order."""
-    return _shuffled(sorted(targets, key=attrgetter("id")), rng)
+    return _shuffled(targets if isinstance(targets, SortedTargets) else sorted(targets, key=attrgetter("id")), rng)
 
 
 def shuffled_by_group(targets: Iterable[Target], rng: Random) -> list[Target]:

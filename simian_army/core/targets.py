@@ -56,6 +56,15 @@ STDIN = "-"
 """The file name that means standard input."""
 
 
+class SortedTargets(tuple[Target, ...]):
+    """Targets that the caller has already sorted by id.
+
+    A plan draws from the same targets in hundreds of runs, and checking their order in each run would double its time.
+    """
+
+    __slots__ = ()
+
+
 class FileLines(Value):
     """A file name and a list of line numbers in that file."""
 

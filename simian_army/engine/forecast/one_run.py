@@ -12,6 +12,7 @@ from typing import NamedTuple
 from simian_army.core.events import Run
 from simian_army.core.model import Target
 from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.targets import SortedTargets
 from simian_army.core.values import Value, replace
 from simian_army.engine.check import check_fault
 from simian_army.engine.context import EngineContext
@@ -158,7 +159,7 @@ class Screening:
         if not gone:
             return ScreenedCandidates(self._candidates, self._neighbours)
         left = [target for target in self.found if target.id not in gone]
-        eligible = [target for target in self._candidates.eligible if target.id not in gone]
+        eligible = SortedTargets(target for target in self._candidates.eligible if target.id not in gone)
         candidates = Candidates(left, eligible, self._candidates.spared)
         return ScreenedCandidates(candidates, replace(self._neighbours, hidden=gone))
 
@@ -173,6 +174,6 @@ class Screening:
         self._spared += settled.spared
         screened = screen_targets(context, self.entry, still_changing)
         allowed = self._always_eligible | {target.id for target in screened.eligible}
-        eligible = [target for target in self.found if target.id in allowed]
+        eligible = SortedTargets(target for target in self.found if target.id in allowed)
         self._candidates = Candidates(self.found, eligible, self._spared + screened.spared)
         self._changing = still_changing
