@@ -1,4 +1,4 @@
-# Two commands are all the set-up: `make demo` and `make test`. Everything lands in .venv and .tools.
+# `make demo` and `make test` need no other setup. They install their dependencies into .venv and .tools.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 PYTHON ?= $(shell for p in python3 python3.14 python3.13 python3.12 python3.11; do \
@@ -7,9 +7,9 @@ UV := $(or $(shell command -v uv 2>/dev/null),.tools/bin/uv)
 BIN := .venv/bin
 WORKERS ?= 4
 ROUNDS ?= 10
-# crash tests mostly wait for heartbeats, deadlines and time limits
+# crash tests mostly wait for heartbeats, deadlines and timeouts
 crash: WORKERS = 8
-# without byte code on disk, each worker and each process that a test starts compiles everything anew
+# without cached bytecode, every worker and every process that a test starts would recompile all modules
 unexport PYTHONDONTWRITEBYTECODE
 
 IMAGE ?= simian-army:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
@@ -20,35 +20,35 @@ CRASH_TESTS := tests/stateful tests/api_faults tests/crash
 
 .PHONY: help demo quick test test-crash test-chart test-real check format lint crash soak mutants bench latency weaknesses cluster docs site screenshot lock image push release clean
 
-help: ## say what there is
+help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
 .tools/bin/uv:
-	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.14 is needed on PATH"; exit 2; }
+	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.14 is required on PATH"; exit 2; }
 	@echo "installing uv into .tools ..."
 	@$(PYTHON) -m venv .tools
 	@.tools/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes -r tools/packaging/tools.txt
 
 .venv/.ready: pyproject.toml uv.lock | $(filter .tools/%,$(UV))
-	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.14 is needed on PATH"; exit 2; }
+	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.14 is required on PATH"; exit 2; }
 	@echo "installing the locked dependencies into .venv ..."
 	@$(UV) sync --locked --all-extras --compile-bytecode --python "$(PYTHON)" --no-python-downloads
 	@$(BIN)/python -m compileall -q simian_army
 	@touch $@
 
 .venv/.demo: pyproject.toml uv.lock | $(filter .tools/%,$(UV))
-	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.14 is needed on PATH"; exit 2; }
+	@test -n "$(PYTHON)" || { echo "Python 3.11 to 3.14 is required on PATH"; exit 2; }
 	@echo "installing simian into .venv ..."
 	@$(UV) sync --quiet --locked --no-dev --python "$(PYTHON)" --no-python-downloads
 	@touch $@
 
-demo: $(if $(wildcard .venv/.ready),.venv/.ready,.venv/.demo) ## inject a few faults into a small cluster of the demo's own
+demo: $(if $(wildcard .venv/.ready),.venv/.ready,.venv/.demo) ## find a weakness and inject a few faults in a simulated cluster
 	@$(BIN)/simian demo
 
 quick: .venv/.ready ## run the tests of the engine, the guards and recovery, in under a minute
 	@$(BIN)/pytest -q -n $(WORKERS) --dist=worksteal -m "not real and not slow" $(QUICK_TESTS)
 
-test: .venv/.ready ## run the tests that need nothing but Python, except the crash tests
+test: .venv/.ready ## run the tests that need only Python, except the crash tests
 	@$(BIN)/pytest -n $(WORKERS) --dist=worksteal -m "not real and not crash"
 
 test-crash: .venv/.ready ## run a seeded slice of `make crash`
@@ -57,13 +57,13 @@ test-crash: .venv/.ready ## run a seeded slice of `make crash`
 test-chart: .venv/.ready ## run the chart's tests that need no cluster; Helm is built with Go
 	@$(BIN)/pytest -n $(WORKERS) -m "chart or not real" tests/helm
 
-test-real: .venv/.ready ## run the others: real cluster and node, PostgreSQL, Helm (REAL=1 installs what needs root)
+test-real: .venv/.ready ## run the tests that need a real cluster, node, PostgreSQL or Helm (REAL=1 also installs the parts that need root)
 	@$(BIN)/pytest -n $(WORKERS) --dist=worksteal -m "real and not alone and not crash"; status=$$?; \
 	$(BIN)/pytest -m alone && exit $$status
 
-check: lint test ## lint, types, import contracts, and the tests that need nothing but Python
+check: lint test ## run `make lint` and `make test`
 
-format: .venv/.ready ## sort the imports and break the lines as `make lint` wants them
+format: .venv/.ready ## sort the imports and format the code
 	@$(BIN)/ruff check --quiet --fix-only . && $(BIN)/ruff format --quiet .
 
 lint: .venv/.ready ## run ruff on all code, mypy on the source, and the import contracts
@@ -71,57 +71,57 @@ lint: .venv/.ready ## run ruff on all code, mypy on the source, and the import c
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports
 
-crash: .venv/.ready ## kill an agent at every point, have each of its calls meet each trouble; then 1,500 random histories
+crash: .venv/.ready ## kill an agent at every step, fail each of its API calls in every way, and run 1,500 random histories
 	@SIMIAN_CRASH=all $(BIN)/pytest -n $(WORKERS) --dist=worksteal $(CRASH_TESTS)
 
-soak: .venv/.ready ## try a million random scenes on the guards, and random text on the parsers; SIMIAN_SEED repeats a run
+soak: .venv/.ready ## fuzz the guards with a million random scenarios, and the parsers with random text; SIMIAN_SEED repeats a run
 	@export SIMIAN_SCENES=$${SIMIAN_SCENES:-1000000} SIMIAN_SEED=$${SIMIAN_SEED:-$$RANDOM$$RANDOM}; \
 	echo "SIMIAN_SEED=$$SIMIAN_SEED"; nice $(BIN)/pytest -n $(WORKERS) -q -rP --timeout=0 \
 	--hypothesis-profile=soak --hypothesis-seed="$$SIMIAN_SEED" \
 	tests/oracle/test_oracle.py::test_the_guards_and_the_oracle_agree tests/parsers
 
-mutants: .venv/.ready ## flip every comparison of the guards and the calendar, and see whether a test notices
+mutants: .venv/.ready ## flip each comparison in the guards and the calendar, and check that a test fails
 	@WORKERS=$(WORKERS) nice $(BIN)/python -m tests.mutants $(MODULES)
 
-bench: .venv/.ready ## print the benchmarks' ratios
+bench: .venv/.ready ## run all benchmarks
 	@for file in benchmarks/*.py; do echo "== $$file"; $(BIN)/python -m benchmarks.$$(basename $$file .py) || exit 1; done
 
-latency: .venv/.ready ## slow a Service on real nodes down for some minutes, and print what its clients see (as root)
+latency: .venv/.ready ## add latency to a Service on real nodes, and print its clients' response times (as root)
 	@REAL=1 $(BIN)/python -m tests.latency
 
 weaknesses: .venv/.ready ## run `simian test` on weak and sound services on real nodes, and print its accuracy (as root)
 	@REAL=1 $(BIN)/python -m tests.cluster.stock_programs
 	@$(BIN)/python -m tools.weaknesses --rounds $(ROUNDS)
 
-cluster: .venv/.ready ## start a real control plane to play with
+cluster: .venv/.ready ## start a real control plane for experiments
 	@$(BIN)/python -m tools.cluster
 
-docs: .venv/.ready ## write the tables in docs/ and the data of the chart that are made from the code
+docs: .venv/.ready ## regenerate the tables in docs/ and the chart's data files from the code
 	@$(BIN)/python -m tools.docs
 	@$(BIN)/python -m tools.chart
 
 site: .venv/.ready ## build the manual as a static site in build/site; any warning, such as a broken link, fails
 	@$(BIN)/sphinx-build --quiet --fresh-env --fail-on-warning --nitpicky --conf-dir tools/docs --doctree-dir build/doctrees . build/site
 
-screenshot: .venv/.ready ## take a new picture of the console for the README (needs chromium, poppler-utils, fonts-inter)
+screenshot: .venv/.ready ## take a new screenshot of the console for the README (needs chromium, poppler-utils, fonts-inter)
 	@$(BIN)/python -m tools.docs.screenshot
 
 lock: .venv/.ready ## lock the newest Debian packages for the image (needs apt, and Debian's keys)
 	@$(BIN)/python -m tools.packaging.debian
 
-image: .venv/.ready ## build the container image, without docker, and load it into docker or podman if one runs
+image: .venv/.ready ## build the container image, without Docker, and load it into Docker or Podman if either is running
 	@$(BIN)/python -m tools.packaging.image $(ARCHIVE) $(IMAGE)
 	@for tool in docker podman; do ! $$tool info >/dev/null 2>&1 || exec $$tool load --input $(ARCHIVE); done
 
-push: .venv/.ready ## build it for amd64 and arm64, and push it: make push IMAGE=registry.example/team/simian-army:VERSION
-	@[[ "$(IMAGE)" == */* ]] || { echo "name your registry: make push IMAGE=registry.example/team/$(IMAGE)"; exit 2; }
+push: .venv/.ready ## build the image for amd64 and arm64, and push it: make push IMAGE=registry.example/team/simian-army:VERSION
+	@[[ "$(IMAGE)" == */* ]] || { echo "specify your registry: make push IMAGE=registry.example/team/$(IMAGE)"; exit 2; }
 	@command -v skopeo >/dev/null || { echo "skopeo is needed to push: install it with apt, dnf or brew"; exit 2; }
 	@$(BIN)/python -m tools.packaging.image $(ARCHIVE) $(IMAGE) amd64 arm64
 	@skopeo copy --all oci-archive:$(ARCHIVE) docker://$(IMAGE)
 
-release: .venv/.ready ## write all that is published into dist/: make release VERSION=0.2.0
+release: .venv/.ready ## build the release artifacts into dist/: make release VERSION=0.2.0
 	@$(BIN)/python -m tools.packaging.release $(VERSION)
 
-clean: ## remove what the other targets made (the cache of built parts stays)
+clean: ## remove all generated files, except the cache of built test components
 	rm -rf .venv .tools .mypy_cache .ruff_cache .pytest_cache .hypothesis dist build
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
