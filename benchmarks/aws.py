@@ -67,17 +67,15 @@ def main() -> int:
         config = Path(folder, "simian.yaml")
         config.write_text(CONFIG.format(regions=", ".join(REGIONS), account=ACCOUNT, url=server.url))
         commands = {
-            "boto3, its paginators": [sys.executable, "-c", PLAIN % (GROUPS * MEMBERS), server.url, *REGIONS],
-            "simian once, a dry run": [sys.executable, "-m", "simian_army", "once", "hosts", "-c", str(config)],
+            "boto3 paginators": [sys.executable, "-c", PLAIN % (GROUPS * MEMBERS), server.url, *REGIONS],
+            "simian once (dry run)": [sys.executable, "-m", "simian_army", "once", "hosts", "-c", str(config)],
         }
         rounds = [[run_process(each, os.environ | login).cost for each in commands.values()] for _ in range(ROUNDS + 1)]
     plain, ours = (statistics.median(cost.seconds for cost in costs[1:]) for costs in zip(*rounds, strict=True))
-    print(
-        f"{GROUPS * MEMBERS} opted-in instances in {GROUPS} groups and 3 regions; whole processes, median of {ROUNDS}"
-    )
+    print(f"{GROUPS * MEMBERS} opted-in instances in {GROUPS} groups and 3 regions; end to end, median of {ROUNDS}")
     for name, seconds in zip(commands, (plain, ours), strict=True):
         print(f"  {name:24} {seconds:5.2f} s   {seconds / plain:.2f}")
-    print(f"  limit {LIMIT:g} times as long: {'kept' if ours <= LIMIT * plain else 'BROKEN'}")
+    print(f"  limit of {LIMIT:g} x the baseline: {'met' if ours <= LIMIT * plain else 'EXCEEDED'}")
     return int(ours > LIMIT * plain)
 
 

@@ -19,7 +19,7 @@ SECONDS, MEGABYTES = 5.0, 250.0
 
 
 def create_workloads(cluster: Cluster) -> None:
-    """Create Deployments in ten namespaces, every second one with a budget, and wait until all pods run."""
+    """Create Deployments in ten namespaces, half of them with a disruption budget, and wait until all pods run."""
     nodes = cluster.nodes(4)
     for number in range(NAMESPACES):
         cluster.namespace(f"crowd-{number}")
@@ -37,14 +37,14 @@ def create_workloads(cluster: Cluster) -> None:
 
 
 def measure(by_hand: Fleet) -> int:
-    """Print the figures. Returns 1 if a limit is broken."""
+    """Print the results. Return 1 if a limit is exceeded."""
     costs = [run_process(by_hand.command("conform"), by_hand.environment).cost for _ in range(ROUNDS + 1)][1:]
     seconds, memory = statistics.median(cost.seconds for cost in costs), max(cost.megabytes for cost in costs)
-    result = "kept" if seconds <= SECONDS and memory <= MEGABYTES else "BROKEN"
+    result = "met" if seconds <= SECONDS and memory <= MEGABYTES else "EXCEEDED"
     print(f"{WORKLOADS} workloads, {sum(REPLICAS) * WORKLOADS // len(REPLICAS)} pods, real API server; {ROUNDS} rounds")
     print(f"  simian conform  {seconds:.2f} s, {memory:.0f} MB")
     print(f"  limits: {SECONDS:g} s and {MEGABYTES:.0f} MB: {result}")
-    return int(result != "kept")
+    return int(result != "met")
 
 
 def main() -> int:

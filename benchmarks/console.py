@@ -39,14 +39,14 @@ monkeys:
 
 @contextmanager
 def running_agent(more: str) -> Iterator[tuple[int, str]]:
-    """Yield the process id of an agent that has injected one fault, and what it has logged."""
+    """Yield the process ID and log output of an agent that has injected one fault."""
     simian = str(Path(sys.executable).with_name("simian"))
     with TemporaryDirectory(prefix="simian-bench-") as name:
         config, log = Path(name) / "simian.yaml", Path(name) / "run.log"
         config.write_text(CONFIG + more)
         agent = Part([simian, "run", "-c", str(config)], log)
         try:
-            until("the agent to lead", (Path(name) / "simian.db.lock").exists)
+            until("the agent to become the leader", (Path(name) / "simian.db.lock").exists)
             subprocess.run([simian, "once", "pods", "-c", str(config)], check=True, capture_output=True, timeout=120)
             yield agent.pid, log.read_text()
         finally:
@@ -72,22 +72,22 @@ def compare(title: str, pids: Sequence[int], seconds: float) -> bool:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("seconds", nargs="?", type=float, default=SECONDS, help=f"of each line; default: {SECONDS}")
+    parser.add_argument("seconds", nargs="?", type=float, default=SECONDS, help=f"per row; default: {SECONDS}")
     seconds = parser.parse_args().seconds
     with server_process("pods", PODS) as server:
         os.environ[EMBEDDED_URLS] = json.dumps({"kubernetes": server.url})
         with running_agent("") as (plain, _), running_agent('console: {listen: "127.0.0.1:0"}') as (served, log):
             (url,), pids = re.findall(r"the console is at (http://[0-9.:]+)", log), (plain, served)
-            is_within = compare("nobody has looked", pids, seconds)
+            is_within = compare("idle, never opened", pids, seconds)
             (run,) = set(re.findall(r"/report\?run=\w+", urlopen(url, timeout=60).read().decode()))
             namespace = re.findall(r"on pod ([\w-]+)/", urlopen(url, timeout=60).read().decode())[0]
             for path in (run, "/game-day", f"/was-it-us?workload={namespace}"):
                 urlopen(url + path, timeout=60).read()
             with urlopen(f"{url}/live/", timeout=60):
-                compare("one page is open", pids, seconds)
-            is_within &= compare("all pages were seen, closed", pids, seconds)
+                compare("one page open", pids, seconds)
+            is_within &= compare("idle, after viewing pages", pids, seconds)
     if not is_within:
-        raise SystemExit(f"more than {MOST_MEGABYTES:g} MB or {MOST_PERCENT:g} % of a core while nobody looks")
+        raise SystemExit(f"the idle console uses more than {MOST_MEGABYTES:g} MB or {MOST_PERCENT:g} % of a core")
 
 
 if __name__ == "__main__":

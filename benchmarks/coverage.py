@@ -41,7 +41,7 @@ def create_workloads(cluster: Cluster) -> None:
 
 
 def fill_ledger(file: Path) -> int:
-    """Write two years of runs unless the ledger has them, then one for each workload now. Return the event count."""
+    """Write two years of runs if the ledger is empty, then one current run per workload. Return the event count."""
     now = SystemClock().now()
     with SqlLedger.open(f"sqlite:///{file}", KEY.encode()) as ledger:
         ages = {} if ledger.last_seq() else {number: PERIOD * (1 - number / RUNS) for number in range(RUNS)}
@@ -56,18 +56,18 @@ def fill_ledger(file: Path) -> int:
 
 
 def measure(by_hand: Fleet, events: int) -> int:
-    """Print the figures. Return 1 if a limit is exceeded."""
+    """Print the results. Return 1 if a limit is exceeded."""
     costs = [run_process(by_hand.command("coverage"), by_hand.environment).cost for _ in range(ROUNDS + 1)][1:]
     tested = json.loads(by_hand.simian("coverage", "--json").stdout)["tested"]
     if tested != WORKLOADS or events < EVENTS:
         raise SystemExit(f"nothing was measured: {tested} workloads are tested, and the ledger has {events} events")
     seconds, memory = statistics.median(cost.seconds for cost in costs), max(cost.megabytes for cost in costs)
     cpu = statistics.median(cost.cpu_seconds for cost in costs)
-    result = "kept" if seconds <= SECONDS and memory <= MEGABYTES else "BROKEN"
+    result = "met" if seconds <= SECONDS and memory <= MEGABYTES else "EXCEEDED"
     print(f"{WORKLOADS} workloads, {events} events, real API server; median of {ROUNDS} rounds")
     print(f"  simian coverage  {seconds:.2f} s, {cpu:.2f} s of CPU time, {memory:.0f} MB")
     print(f"  limits: {SECONDS:g} s and {MEGABYTES:.0f} MB: {result}")
-    return int(result != "kept")
+    return int(result != "met")
 
 
 def main() -> int:

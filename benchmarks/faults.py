@@ -38,7 +38,7 @@ FAULTS = {
 
 @dataclass(frozen=True, slots=True)
 class RequestGroup:
-    """Requests with the same purpose: verb, resource, a part of the URL, and why they are sent."""
+    """Requests that share a purpose, matched by verb, resource and a URL substring."""
 
     verb: str
     resource: str
@@ -47,34 +47,34 @@ class RequestGroup:
 
 
 REQUEST_GROUPS = (
-    RequestGroup("create", "pods/eviction", "", "one for each evicted pod"),
-    RequestGroup("patch", "nodes", "", "cordon and mark in one write, uncordon and unmark in another: two a node"),
-    RequestGroup("patch", "pods", "", "label and mark, and remove both again"),
+    RequestGroup("create", "pods/eviction", "", "one per evicted pod"),
+    RequestGroup("patch", "nodes", "", "two per node: one to cordon and mark, one to uncordon and unmark"),
+    RequestGroup("patch", "pods", "", "add the label and the mark, then remove both"),
     RequestGroup("create", "networkpolicies", "", "the policy"),
     RequestGroup("delete", "networkpolicies", "", "the policy"),
-    RequestGroup("get", "networkpolicies", "", "whether there is one of that name: before, after, and at the end"),
-    RequestGroup("list", "networkpolicies", "", "marked ones at the start, everywhere; which select the pod already"),
-    RequestGroup("list", "daemonsets", "", "what enforces policies, in the namespaces where that usually runs"),
-    RequestGroup("list", "pods", "spec.nodeName", "pods on each node: for consent, to see them gone, and every 2 s"),
-    RequestGroup("list", "pods", "status.phase", "the candidates, 500 a page"),
-    RequestGroup("list", "pods", "labelSelector=simian", "marked ones, at the start"),
-    RequestGroup("list", "pods", "labelSelector", "which pods of the target's group are ready, before and after"),
-    RequestGroup("list", "pods", "", "which pods of the groups in reach are ready, 500 a page, a list a namespace"),
-    RequestGroup("list", "nodes", "", "candidates, their zones, marks, and the proof that nothing of ours is left"),
-    RequestGroup("get", "nodes", "", "before and after each write, and every 2 s while the fault is held"),
-    RequestGroup("get", "pods", "", "before and after each write, and every 2 s while the fault is held"),
-    RequestGroup("list", "deployments", "", "how many pods each group in reach wants, a list a namespace"),
-    RequestGroup("list", "replicasets", "", "the owners of the pods, a list a namespace"),
-    RequestGroup("get", "deployments", "", "the owners, where few are needed in a namespace"),
-    RequestGroup("get", "replicasets", "", "the same"),
-    RequestGroup("list", "poddisruptionbudgets", "", "how many pods must stay, a list a namespace"),
-    RequestGroup("list", "horizontalpodautoscalers", "", "the same"),
-    RequestGroup("list", "namespaces", "", "the opt-ins and halts of namespaces"),
-    RequestGroup("list", "validatingwebhookconfigurations", "", "whether the API server calls a target, at first"),
-    RequestGroup("list", "mutatingwebhookconfigurations", "", "the same"),
-    RequestGroup("list", "apiservices", "", "the same"),
-    RequestGroup("list", "customresourcedefinitions", "", "the same: conversions"),
-    RequestGroup("get", "namespaces", "", "the cluster's uid, the opt-in of a namespace, and every 2 s"),
+    RequestGroup("get", "networkpolicies", "", "check whether the policy exists: before, after and at the end"),
+    RequestGroup("list", "networkpolicies", "", "marked policies, cluster-wide, at startup; those selecting the pod"),
+    RequestGroup("list", "daemonsets", "", "find the plugin that enforces policies, in its usual namespaces"),
+    RequestGroup("list", "pods", "spec.nodeName", "pods per node: to check opt-in, to verify eviction, and every 2 s"),
+    RequestGroup("list", "pods", "status.phase", "candidates, 500 per page"),
+    RequestGroup("list", "pods", "labelSelector=simian", "marked pods, at startup"),
+    RequestGroup("list", "pods", "labelSelector", "pod readiness in the target's group, before and after"),
+    RequestGroup("list", "pods", "", "pod readiness in the affected groups, 500 per page, one list per namespace"),
+    RequestGroup("list", "nodes", "", "candidates, their zones and marks, and verification of the cleanup"),
+    RequestGroup("get", "nodes", "", "before and after each write, and every 2 s while the fault is active"),
+    RequestGroup("get", "pods", "", "before and after each write, and every 2 s while the fault is active"),
+    RequestGroup("list", "deployments", "", "desired replicas of each affected group, one list per namespace"),
+    RequestGroup("list", "replicasets", "", "pod owners, one list per namespace"),
+    RequestGroup("get", "deployments", "", "pod owners, when only a few are needed in a namespace"),
+    RequestGroup("get", "replicasets", "", "pod owners, when only a few are needed in a namespace"),
+    RequestGroup("list", "poddisruptionbudgets", "", "minimum number of pods, one list per namespace"),
+    RequestGroup("list", "horizontalpodautoscalers", "", "minimum number of pods, one list per namespace"),
+    RequestGroup("list", "namespaces", "", "namespace opt-ins and halts"),
+    RequestGroup("list", "validatingwebhookconfigurations", "", "initial check: does the API server call a target?"),
+    RequestGroup("list", "mutatingwebhookconfigurations", "", "initial check: does the API server call a target?"),
+    RequestGroup("list", "apiservices", "", "initial check: does the API server call a target?"),
+    RequestGroup("list", "customresourcedefinitions", "", "initial check: is a target a conversion webhook?"),
+    RequestGroup("get", "namespaces", "", "the cluster's UID, a namespace's opt-in, and a poll every 2 s"),
 )
 
 
@@ -98,7 +98,7 @@ def wait_until_ready(cluster: Cluster) -> None:
 
 
 def write_config(cluster: Cluster, folder: Path) -> Fleet:
-    """Write the configuration of a fleet with a monkey for each of the faults."""
+    """Write a fleet configuration with one monkey per fault."""
     key = folder / "simian.key"
     key.write_text(KEY + "\n")
     key.chmod(0o600)
@@ -117,7 +117,7 @@ def write_config(cluster: Cluster, folder: Path) -> Fleet:
 
 
 def run_once(fleet: Fleet, name: str) -> float:
-    """Run a monkey once, until its fault is reverted. Returns the peak memory of the process in MB."""
+    """Run a monkey once, until its fault is reverted. Return the process's peak memory in MB."""
     return run_process(fleet.command("once", name), fleet.environment).cost.megabytes
 
 
@@ -125,7 +125,7 @@ def print_costs(name: str, calls: Sequence[Call], megabytes: float) -> bool:
     """Print the requests of one fault, and return whether its memory is within the goal.
 
     Raises:
-        SystemExit: it evicted nothing, or REQUEST_GROUPS does not explain a request.
+        SystemExit: no pod was evicted, or REQUEST_GROUPS does not explain a request.
     """
     writes = [call for call in calls if call.writes and call.resource in WRITTEN and call.code < 300]
     injection = [call for call in writes if call.resource == "pods/eviction"] or writes[:2]
@@ -142,14 +142,14 @@ def print_costs(name: str, calls: Sequence[Call], megabytes: float) -> bool:
         print(f"  {count:6,}  {request:34} {purpose}")
     unexplained = sorted(request for request, purpose in counts if not purpose)
     if unexplained:
-        raise SystemExit(f"{name}: REQUEST_GROUPS does not say what these calls are for: {', '.join(unexplained)}")
+        raise SystemExit(f"{name}: REQUEST_GROUPS has no entry for these calls: {', '.join(unexplained)}")
     if name in EVICTING and not evicted:
         raise SystemExit(f"{name}: no pod was evicted, so nothing was measured")
     return within_goal
 
 
 def explain(call: Call) -> tuple[str, str]:
-    """Return the request in short, and its purpose; an empty one if that is unknown."""
+    """Return a short description of the request and its purpose, which is empty if unknown."""
     request = f"{call.verb} {call.resource}"
     for group in REQUEST_GROUPS:
         if (call.verb, call.resource) == (group.verb, group.resource) and group.url_part in call.uri:
@@ -170,7 +170,7 @@ def main() -> None:
                 goals.append(print_costs(name, calls, megabytes))
                 wait_until_ready(cluster)
     except CannotBuildError as error:
-        raise SystemExit(f"the real Kubernetes cannot be built: {error}") from error
+        raise SystemExit(f"cannot build the real Kubernetes cluster: {error}") from error
     if not all(goals):
         raise SystemExit("a goal was missed")
 

@@ -75,10 +75,10 @@ def main() -> None:
                 if reason not in (c["metadata"].get("annotations", {}).get(HALT) for c in server.objects("ConfigMap")):
                     raise SystemExit(f"{name} is not halted")
     reachable, total, cpu = map(median, zip(*runs, strict=True))
-    print(f"{FLEETS} fleets, {HANGING} of them hanging, median of {RUNS}:")
+    print(f"{FLEETS} fleets, {HANGING} of them unresponsive, median of {RUNS}:")
     print(f"  the others are halted after {reachable:.1f} s; the command exits after {total:.1f} s, {cpu:.1f} s of CPU")
     if total > LIMIT:
-        raise SystemExit(f"slower than {LIMIT:g} s")
+        raise SystemExit(f"exceeded the limit of {LIMIT:g} s")
 
 
 if __name__ == "__main__":

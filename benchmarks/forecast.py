@@ -29,7 +29,7 @@ MONTH = FireList(lambda name, after: upcoming(SCHEDULE, after, BERLIN, name), NO
 
 
 def measure_plan(fleet: MemoryFleet) -> tuple[float, int, int]:
-    """Plan the month. Returns the seconds, the number of runs, and the number of faults."""
+    """Plan the month. Return the elapsed seconds, the number of runs and the number of faults."""
     start = CLOCK.monotonic()
     estimate = FrequencyEstimate()
     runs = list(Simulation.of(fleet.context, {fleet.entry.name: fleet.entry}, NOW).fires(MONTH))
@@ -56,9 +56,9 @@ def main() -> int:
         one_run = min(measure_one_run(fleet) for _ in range(ROUNDS))
     within_limit = seconds <= LIMIT
     print(f"{GROUPS} groups of {MEMBERS}, {DAYS} days, {runs} runs, {faults} faults; best of {ROUNDS} rounds")
-    print(f"  the whole plan         {seconds:7.2f} s   {seconds / runs * 1000:.2f} ms a run")
-    print(f"  each run by itself     {one_run * runs:7.2f} s   {one_run * runs / seconds:.0f} times as long")
-    print(f"  limit {LIMIT} s: {'kept' if within_limit else 'BROKEN'}")
+    print(f"  full plan              {seconds:7.2f} s   {seconds / runs * 1000:.2f} ms per run")
+    print(f"  each run separately    {one_run * runs:7.2f} s   {one_run * runs / seconds:.0f} times as long")
+    print(f"  limit of {LIMIT} s: {'met' if within_limit else 'EXCEEDED'}")
     return 0 if within_limit else 1
 
 

@@ -43,7 +43,7 @@ EARLY_GUARDS: Sequence[Guard] = (
 
 @cache
 def workload(number: int) -> tuple[Mapping[str, str], tuple[Level, ...]]:
-    """Return what all pods of a workload share: their labels and levels. Every second workload opted in."""
+    """Return the labels and levels shared by a workload's pods. Every other workload is opted in."""
     owner, namespace = f"web-{number}", f"shop-{number % 50}"
     labels = {"app": owner, "tier": "front", "pod-template-hash": "5d9c7b", "app.kubernetes.io/name": "web"}
     opt_in = {"simian-army/chaos": "enabled"} if number % 2 else {}
@@ -99,11 +99,11 @@ def main() -> None:
     scenes = [scene(target) for target in candidates]
     costs = {guard.name: microseconds(guard, scenes) for guard in EARLY_GUARDS}
     for name, cost in costs.items():
-        print(f"{name:12} {cost:8.2f} us a candidate")
+        print(f"{name:12} {cost:8.2f} us per candidate")
     print(
-        f"{'all of them':12} {sum(costs.values()) * CANDIDATES / 1e6:8.3f} s for {CANDIDATES:,} candidates, one by one"
+        f"{'all guards':12} {sum(costs.values()) * CANDIDATES / 1e6:8.3f} s for {CANDIDATES:,} candidates, one by one"
     )
-    print(f"{'screening':12} {seconds_to_screen(candidates):8.3f} s for the same ones, which {WORKLOADS} workloads own")
+    print(f"{'screening':12} {seconds_to_screen(candidates):8.3f} s for the same candidates, in {WORKLOADS} workloads")
 
     recent = [
         Attempt("r", "e", "pod-evict", target.id, target.group, target.scope, NOW, Phase.REVERTED, open=False)
@@ -114,8 +114,8 @@ def main() -> None:
     blackout = BlackoutGuard((BlackoutWindow(daily=DailyWindow.parse("17:00-09:00")),), berlin)
     limits = Limits(3, 100, Rate.parse(1000), 1, 5, 5, 5, 50, 34, 34, timedelta(hours=1))
     budget = BudgetGuard(limits, WorkingWeek(berlin))
-    for guard, size in ((blackout, "one window"), (budget, "500 attempts"), (BlastRadiusGuard(), "110 pods in reach")):
-        print(f"{guard.name:12} {microseconds(guard, selected):8.2f} us a selected target ({size})")
+    for guard, size in ((blackout, "one window"), (budget, "500 attempts"), (BlastRadiusGuard(), "110 affected pods")):
+        print(f"{guard.name:12} {microseconds(guard, selected):8.2f} us per selected target ({size})")
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ TEAM_NAMESPACE, OWN_NAMESPACE, CONFIGMAP = "shop", "simian", "simian-army-halt"
 
 @dataclass(frozen=True, slots=True)
 class HaltPlaces:
-    """Where a halt can be set, besides the ledger: a file, and objects of an embedded cluster."""
+    """The halt sources other than the ledger: a file, and objects in an embedded cluster."""
 
     file: Path
     server: KubeServer
@@ -44,7 +44,7 @@ class HaltPlaces:
         return HaltReader([LedgerSource(ledger, EVENTS), FileSource(self.file), configmap, namespaces], CLOCK)
 
     def annotate(self, path: str) -> None:
-        """Set the annotation that halts on the object at this path of the API."""
+        """Set the halt annotation on the object at this API path."""
         body = json.dumps({"metadata": {"annotations": {HALT: "a benchmark"}}}).encode()
         headers = {"Content-Type": "application/merge-patch+json"}
         request = Request(f"{self.server.url}/api/v1/namespaces/{path}", body, headers, method="PATCH")
@@ -85,7 +85,7 @@ def measure_halt(set_halt: SetHalt) -> float:
         CLOCK.wait(threading.Event(), 1.0)
         seconds = seconds_until_reverted(agent, lambda: set_halt(places, agent.ledger))
     if kind.affected:
-        raise SystemExit("not everything was reverted")
+        raise SystemExit("some faults were not reverted")
     return seconds
 
 
@@ -106,12 +106,12 @@ def measure_reads(times: int = 200) -> tuple[float, float]:
 
 
 def main() -> None:
-    print(f"{FAULTS} held faults, a revert takes 5 ms, {RUNS} runs each: from the halt to the last proof")
+    print(f"{FAULTS} active faults, 5 ms per revert, {RUNS} runs each: time from the halt to the last verified revert")
     for name, set_halt in SET_HALT.items():
         times = sorted(measure_halt(set_halt) for _ in range(RUNS))
         print(f"  {name:10} median {times[RUNS // 2]:5.2f} s, worst {times[-1]:5.2f} s")
     all_sources, only_ledger = measure_reads()
-    print(f"one read of all four {all_sources * 1e3:5.2f} ms, {all_sources / only_ledger:4.1f} x a read of the ledger")
+    print(f"reading all sources: {all_sources * 1e3:5.2f} ms, {all_sources / only_ledger:4.1f} x a ledger read")
 
 
 if __name__ == "__main__":

@@ -25,25 +25,25 @@ def main() -> None:
     judge = Judge(METRICS)
     start = process_time()
     judge.check_before(affected, unaffected)
-    print(f"{'check before a fault':22} {process_time() - start:6.3f} s")
+    print(f"{'baseline check':22} {process_time() - start:6.3f} s")
     looks = []
     for values in zip(zip(*affected, strict=True), zip(*unaffected, strict=True), strict=True):
         start = process_time()
         judge.add_sample(*values)
         looks.append(process_time() - start)
-    print(f"{'the longest look':22} {max(looks):6.3f} s  of {SAMPLES}")
+    print(f"{'slowest interim check':22} {max(looks):6.3f} s  of {SAMPLES}")
     start = process_time()
     judge.conclude()
-    print(f"{'the end':22} {process_time() - start:6.3f} s")
+    print(f"{'final judgement':22} {process_time() - start:6.3f} s")
     start = process_time()
     kayenta.judge_series(METRICS, affected, unaffected)
-    print(f"{'compatible mode':22} {process_time() - start:6.3f} s")
+    print(f"{'compatibility mode':22} {process_time() - start:6.3f} s")
     package, own = (min(times) for times in zip(*(import_seconds() for _ in range(IMPORTS)), strict=True))
-    print(f"{'import':22} {own:6.3f} s  and {package:.3f} s for the package simian_army, which every command needs")
+    print(f"{'import':22} {own:6.3f} s  and {package:.3f} s for the simian_army package, which every command needs")
 
 
 def import_seconds() -> tuple[float, float]:
-    """Return what it takes to import the package in a new process, and then the judge."""
+    """Return the CPU seconds that a new process needs to import the package, and then the judge."""
     clock = "from time import process_time as now; a = now(); import simian_army; b = now()"
     code = f"{clock}; import simian_army.judge.judge; c = now(); print(b - a, c - b)"
     output = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True).stdout

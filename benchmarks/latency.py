@@ -69,7 +69,7 @@ async def ask_all(connections: int, port: int, *, pause: float = 0.0) -> list[fl
 
 
 def percentile(times: Sequence[float], share: float) -> float:
-    """Return the milliseconds that this share of the requests did not exceed."""
+    """Return the response time at the quantile ``share``, in milliseconds."""
     return sorted(times)[int(len(times) * share)] * 1000
 
 
@@ -79,12 +79,12 @@ def print_row(title: str, unit: str, direct: float, proxied: float) -> None:
 
 def compare(direct: int, proxied: int) -> None:
     """Print the response times of both ports."""
-    for title, reconnect in (("one connection", False), ("a new connection for each request", True)):
+    for title, reconnect in (("one connection", False), ("new connection per request", True)):
         both = [asyncio.run(ask_for(SECONDS, port, reconnect=reconnect)) for port in (direct, proxied)]
         for name, share in (("p50", 0.5), ("p99", 0.99)):
             print_row(f"{title}, {name}", "ms", *(percentile(times, share) for times in both))
     rates = [len(asyncio.run(ask_all(MANY, port))) / SECONDS for port in (direct, proxied)]
-    print_row(f"{MANY} connections, requests a second", "/s", *rates)
+    print_row(f"{MANY} connections, requests per second", "/s", *rates)
 
 
 def processor_seconds(pid: int) -> float:
@@ -99,15 +99,15 @@ def measure_load(processes: Mapping[str, int], port: int) -> None:
     used, start = {name: processor_seconds(pid) for name, pid in processes.items()}, perf_counter()
     times = asyncio.run(ask_all(OPEN, port, pause=1.0))
     taken = perf_counter() - start
-    print(f"{OPEN:,} connections, {len(times) / SECONDS:,.0f} requests a second: p50 {percentile(times, 0.5):.1f} ms")
+    print(f"{OPEN:,} connections, {len(times) / SECONDS:,.0f} requests per second: p50 {percentile(times, 0.5):.1f} ms")
     for name, pid in processes.items():
         share = (processor_seconds(pid) - used[name]) / taken
-        print(f"  {name}: {megabytes(pid):.0f} MB ({memory[name]:.0f} MB before), {share:.2f} processor cores")
+        print(f"  {name}: {megabytes(pid):.0f} MB ({memory[name]:.0f} MB before), {share:.2f} CPU cores")
 
 
 @contextmanager
 def program(port: int, *words: str, **variables: str) -> Iterator[int]:
-    """Run a Python program that listens on this port, and return its process id."""
+    """Run a Python program that listens on this port, and yield its process ID."""
     process = subprocess.Popen([sys.executable, *words], env={**os.environ, **variables})
     try:
         until("a program to listen", lambda: accepts(port))
@@ -135,7 +135,7 @@ def main() -> None:
         program(int(port.upstream.rpartition(":")[2]), "-m", "simian_army.sidecar.forwarder", **variables) as forwarder,
     ):
         Links(toxi.url).proxy("echo", listen=f"127.0.0.1:{proxied}", upstream=port.upstream)
-        print(f"{'requests of 200 bytes':44} {'direct':>13} {'proxy pod':>13} {'ratio':>8}")
+        print(f"{'200-byte requests':44} {'direct':>13} {'proxy pod':>13} {'ratio':>8}")
         compare(direct, proxied)
         measure_load({"toxiproxy": toxi.pid, "forwarder": forwarder}, proxied)
 

@@ -64,7 +64,7 @@ _numbers = count()
 
 
 def new_event(phase: Phase = Phase.OBSERVED) -> AuditEvent:
-    """Return an event about as long as a real one. No two have the same run and target."""
+    """Return an event of realistic size. No two events have the same run and target."""
     number = next(_numbers)
     verdicts = [{"guard": f"guard-{n}", "allowed": True, "reason": "nothing speaks against it"} for n in range(8)]
     data = {
@@ -145,7 +145,7 @@ def _rows(events: Sequence[AuditEvent]) -> list[tuple[str, str]]:
 
 @dataclass(frozen=True)
 class Database:
-    """A database with a ledger at ``url`` and a plain table. The file ``head`` has the hash of its last row."""
+    """A database with a ledger at ``url`` and a plain table. The ``head`` file stores the last row's hash."""
 
     name: str
     url: str
@@ -164,7 +164,7 @@ def databases(folder: Path, closing: ExitStack) -> Iterator[Database]:
 
 
 def seconds_each(work: Work, times: int, after: Work = lambda _: None) -> float:
-    """Return how long one call of ``work`` takes, the median of some rounds. ``after`` is called too, but not timed."""
+    """Return the seconds per call of ``work``, as the median of several rounds. ``after`` follows each, untimed."""
     rounds = []
     for _ in range(ROUNDS):
         total = 0.0
@@ -178,7 +178,7 @@ def seconds_each(work: Work, times: int, after: Work = lambda _: None) -> float:
 
 
 def print_row(what: str, seconds: float, compared_with: float, name: str, pieces: int = 1) -> None:
-    rate = f"{pieces / seconds:,.0f} a second"
+    rate = f"{pieces / seconds:,.0f} per second"
     print(f"  {what:44} {seconds * 1e3:9.2f} ms {rate:>20}   {seconds / compared_with:7.1f} x {name}")
 
 
@@ -198,7 +198,7 @@ def reserve(ledger: SqlLedger, intent: AuditEvent) -> AuditEvent:
 
 
 def measure_reserve(ledger: SqlLedger, times: int) -> float:
-    """Return how long one reservation takes. Each fault ends before the next begins, as few are open in real fleets."""
+    """Return the seconds per reservation. Each fault ends before the next begins, since real fleets have few open."""
     intents = [new_event(Phase.INTENDED) for _ in range(times * ROUNDS)]
     written: list[AuditEvent] = []
     return seconds_each(
@@ -209,43 +209,43 @@ def measure_reserve(ledger: SqlLedger, times: int) -> float:
 
 
 def measure_writes(ledger: SqlLedger, table: PlainTable) -> float:
-    """Print how long writes take, and return the seconds of one append."""
+    """Print how long writes take, and return the seconds per append."""
     insert = seconds_each(lambda _: table.insert([new_event()]), SINGLE)
     batch_insert = seconds_each(lambda _: table.insert([new_event() for _ in range(BATCH)]), 10)
     append = seconds_each(lambda _: ledger.append(new_event()), SINGLE)
-    print_row("plain insert, synced", insert, insert, "itself")
+    print_row("plain insert, synced", insert, insert, "(baseline)")
     print_row("append, synced, chained, anchored", append, insert, "a plain insert")
-    print_row("reserve, with the budget checked inside", measure_reserve(ledger, SINGLE // 3), insert, "a plain insert")
-    print_row(f"plain insert of {BATCH} in one transaction", batch_insert, batch_insert, "itself", BATCH)
+    print_row("reserve, including the budget check", measure_reserve(ledger, SINGLE // 3), insert, "a plain insert")
+    print_row(f"plain insert of {BATCH} in one transaction", batch_insert, batch_insert, "(baseline)", BATCH)
     batch_append = seconds_each(lambda _: ledger.append(*(new_event() for _ in range(BATCH))), 10)
     print_row(f"append of {BATCH} in one transaction", batch_append, batch_insert, "a plain insert", BATCH)
     return append
 
 
 def measure_reads(ledger: SqlLedger, table: PlainTable) -> None:
-    """Print how long reads take, with the same number of rows in both."""
+    """Print how long reads take, with the same number of rows in the ledger and the table."""
     rows = ledger.last_seq()
     table.insert([new_event() for _ in range(rows - len(table.select()))])
     everything = seconds_each(lambda _: table.select(), 3)
-    print_row(f"plain select of all {rows:,}", everything, everything, "itself", rows)
+    print_row(f"plain select of all {rows:,}", everything, everything, "(baseline)", rows)
     print_row(f"verify {rows:,} rows", seconds_each(lambda _: ledger.verify(), 1), everything, "a plain select", rows)
-    print_row("query: all of them", seconds_each(lambda _: ledger.query(), 1), everything, "a plain select", rows)
+    print_row("query: all rows", seconds_each(lambda _: ledger.query(), 1), everything, "a plain select", rows)
     runs = [f"run-{number:07}" for number in range(100)]
     one_run = seconds_each(lambda n: table.select(runs[n]), 100)
-    print_row("plain select of one run", one_run, one_run, "itself")
+    print_row("plain select of one run", one_run, one_run, "(baseline)")
     reads: Sequence[tuple[str, Work, int]] = (
         ("query: one run", lambda n: ledger.query(run=runs[n]), 100),
         ("halted", lambda _: ledger.halted(), 100),
         ("last_seq", lambda _: ledger.last_seq(), 100),
         ("open_faults", lambda _: ledger.open_faults(), 3),
-        ("attempts of a week", lambda _: ledger.attempts(NOW - timedelta(days=7)), 3),
+        ("attempts in the last week", lambda _: ledger.attempts(NOW - timedelta(days=7)), 3),
     )
     for name, read, times in reads:
         print_row(name, seconds_each(read, times), one_run, "a plain select")
 
 
 def reserve_and_end(url: str, head: Path, number: int, start: Any) -> None:
-    """Do what each of several processes does at the same time: reserve faults and end them."""
+    """Reserve faults and end them. Runs in each of the concurrent worker processes."""
     with SqlLedger.open(url, KEY, head=head) as ledger:
         start.wait()
         for turn in range(FAULTS_EACH):
@@ -257,7 +257,7 @@ def reserve_and_end(url: str, head: Path, number: int, start: Any) -> None:
 
 
 def measure_concurrent(database: Database) -> float:
-    """Return how long one reservation and its end take while several processes do the same."""
+    """Return the seconds needed to reserve and end one fault while several processes write concurrently."""
     spawn = multiprocessing.get_context("spawn")
     start = spawn.Barrier(PROCESSES + 1)
     processes = [
@@ -276,14 +276,14 @@ def measure_concurrent(database: Database) -> float:
 
 
 def measure(database: Database) -> float:
-    """Print all figures of a database, and return the seconds of one append."""
+    """Print all results for a database, and return the seconds per append."""
     print(f" {database.name}")
     with SqlLedger.open(database.url, KEY, head=database.head) as ledger:
-        intents = [new_event(Phase.INTENDED) for _ in range(100)]  # the faults of the last week, all over
+        intents = [new_event(Phase.INTENDED) for _ in range(100)]  # last week's faults, all completed
         ledger.append(*intents, *(end_event(intent) for intent in intents))
         append = measure_writes(ledger, database.plain_table)
         concurrent = measure_concurrent(database)
-        print_row(f"reserve and end, {PROCESSES} processes at once", concurrent, append, "an append alone")
+        print_row(f"reserve and end, {PROCESSES} concurrent processes", concurrent, append, "a single append")
         ledger.append(*(new_event() for _ in range(ROWS - ledger.last_seq())))
         measure_reads(ledger, database.plain_table)
         if ledger.verify():
@@ -292,7 +292,7 @@ def measure(database: Database) -> float:
 
 
 def run_command(arguments: Sequence[str], folder: Path) -> tuple[float, float]:
-    """Run `simian` with these arguments. Return its seconds of processor time and its peak memory in MB."""
+    """Run `simian` with these arguments. Return its CPU time in seconds and its peak memory in MB."""
     command = [sys.executable, "-c", MEASURED_COMMAND, *arguments, "-c", str(folder / "simian.yaml")]
     ended = subprocess.run(command, capture_output=True, text=True, check=True)
     seconds, kilobytes = ended.stderr.split()[-2:]
@@ -300,7 +300,7 @@ def run_command(arguments: Sequence[str], folder: Path) -> tuple[float, float]:
 
 
 def measure_growth(folder: Path) -> None:
-    """Print the cost of the same operations in a short and in a long ledger."""
+    """Print the cost of the same operations on a small and a large ledger."""
     rows: defaultdict[str, list[tuple[float, float]]] = defaultdict(list)
     for size in SIZES:
         place = folder / str(size)
@@ -322,7 +322,7 @@ def main() -> None:
         measure_growth(Path(folder))
         appends = [measure(database) for database in databases(Path(folder), closing)]
     if len(appends) == 2:
-        print(f" an append on PostgreSQL takes {appends[1] / appends[0]:.1f} x one on SQLite")
+        print(f" an append on PostgreSQL takes {appends[1] / appends[0]:.1f} x as long as on SQLite")
 
 
 if __name__ == "__main__":

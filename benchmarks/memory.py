@@ -40,7 +40,7 @@ monkeys:
 
 
 def count_faults(ledger: SqlLedger) -> Iterator[int]:
-    """Yield every second how many faults the agent has ended."""
+    """Yield the number of completed faults once per second."""
     count = last = 0
     while True:
         for event in ledger.query(phase=Phase.CLOSED, after=last):
@@ -51,7 +51,7 @@ def count_faults(ledger: SqlLedger) -> Iterator[int]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("faults", nargs="?", type=int, default=FAULTS, help=f"default: {FAULTS}; about ten a second")
+    parser.add_argument("faults", nargs="?", type=int, default=FAULTS, help=f"default: {FAULTS}; about ten per second")
     faults = parser.parse_args().faults
     with server_process("pods", PODS) as server, TemporaryDirectory(prefix="simian-bench-") as name:
         config = Path(name) / "simian.yaml"
@@ -67,7 +67,7 @@ def main() -> None:
 
 
 def print_memory(agent: Part, counts: Iterator[int], marks: list[int]) -> None:
-    """Print the memory of the agent when it has ended so many faults."""
+    """Print the agent's memory usage as the number of completed faults reaches each of ``marks``."""
     first = 0.0
     print("faults    memory   ratio", flush=True)
     for mark in marks:

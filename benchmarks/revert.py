@@ -69,7 +69,7 @@ class Fleet:
             return list(pool.map(inject, range(len(self.targets))))
 
     def record(self, faults: Sequence[HeldFault]) -> None:
-        """Write to the ledger that an agent injected these faults."""
+        """Record these faults in the ledger as injected by an agent."""
         create = self.context.event_factory.create
         for phase in (Phase.INTENDED, Phase.INJECTED):
             self.context.ledger.append(
@@ -77,13 +77,13 @@ class Fleet:
             )
 
     def count(self, phase: Phase) -> int:
-        """Return how many events of a phase the ledger has."""
+        """Return the number of ledger events with this phase."""
         return sum(1 for _ in self.context.ledger.query(phase=phase))
 
 
 @contextmanager
 def open_fleet(place: Place, server: Server, folder: Path) -> Iterator[Fleet]:
-    """Write the configuration, and connect to the server as the agent will do."""
+    """Write the configuration, and connect to the server the same way as the agent."""
     os.environ.update({EMBEDDED_URLS: "{}", **server.environment})
     config = folder / "simian.yaml"
     config.write_text(CONFIG.format(fleet=FLEET, key=KEY.decode(), folder=folder, place=place, section=server.section))
@@ -103,14 +103,14 @@ def measure(place: Place, count: int) -> None:
             fleet.record(faults)
             agent = Part([*simian("run"), "-c", str(folder / "simian.yaml")], folder / "run.log")
             try:
-                until("the agent to hold all faults", lambda: fleet.count(Phase.ADOPTED) >= count, 300)
+                until("the agent to adopt all faults", lambda: fleet.count(Phase.ADOPTED) >= count, 300)
                 pause(SETTLE)
                 undone, recorded = measure_halt(fleet, server, folder)
                 memory = megabytes(agent.pid, "VmHWM")
             finally:
                 agent.stop()
             if left := sum(1 for _ in fleet.platform.marked()):
-                raise SystemExit(f"{place.title}: {left} marks are left")
+                raise SystemExit(f"{place.title}: {left} marks remain")
             bare = measure_bare_client(place, server, fleet)
         goal = f"goal {GOAL:g} s: {'met' if recorded <= GOAL else 'MISSED'}" if count >= FAULTS else ""
         print(
@@ -124,11 +124,11 @@ def simian(*words: str) -> list[str]:
 
 
 def measure_halt(fleet: Fleet, server: Server, folder: Path) -> tuple[float, float]:
-    """Halt the fleet. Return after how many seconds the last fault was undone, and the ledger knew of all."""
+    """Halt the fleet. Return the seconds until the last fault was undone, and until all reverts were recorded."""
     ledger, count = fleet.context.ledger, len(fleet.targets)
     before, start = ledger.last_seq(), CLOCK.now()
     command = subprocess.Popen([*simian("halt"), "-c", str(folder / "simian.yaml")], stdout=subprocess.DEVNULL)
-    until("the events of all reverts", lambda: ledger.last_seq() > before + count, 120, 0.01)
+    until("all revert events", lambda: ledger.last_seq() > before + count, 120, 0.01)
     until("the last revert", lambda: fleet.count(Phase.REVERTED) >= count, 120, 0.01)
     recorded = (CLOCK.now() - start).total_seconds()
     if command.wait():
@@ -154,10 +154,10 @@ def measure_bare_client(place: Place, server: Server, fleet: Fleet) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("places", nargs="*", choices=[[], *PLACES], help="measure only these; default: the embedded")
+    parser.add_argument("places", nargs="*", choices=[[], *PLACES], help="measure only these; default: all embedded")
     parser.add_argument("--faults", type=int, help=f"default: {FAULTS:,}, or fewer where the server is slow")
     options = parser.parse_args()
-    print(f"{'held faults, all halted at once':32} faults  undone recorded   bare client, ratio   agent", flush=True)
+    print(f"{'active faults, halted together':32} faults  undone recorded   bare client, ratio   agent", flush=True)
     for name in options.places or [name for name in PLACES if not name.startswith("real")]:
         measure(PLACES[name], options.faults or min(FAULTS, PLACES[name].most))
 

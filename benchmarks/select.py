@@ -36,9 +36,9 @@ OFFICIAL_CLIENT = (
 
 
 def add_pods(cluster: Cluster, first: int, last: int) -> None:
-    """Create Deployments of a hundred opted-in pods in ten namespaces, and wait until all run.
+    """Create Deployments of a hundred opted-in pods in ten namespaces, and wait until all are running.
 
-    Their templates name the node, so the scheduler, half of the work, is left out.
+    The pod templates set the node name to bypass the scheduler, which accounts for half of the work.
     """
     nodes = cluster.nodes(4)
     for number in range(first // REPLICAS, last // REPLICAS):
@@ -51,7 +51,7 @@ def add_pods(cluster: Cluster, first: int, last: int) -> None:
 
 
 def kills(cluster: Cluster, since: int) -> list[Call]:
-    """Return the evictions, and the deletions by chaoskube, which evicts nothing."""
+    """Return all evictions, and chaoskube's deletions (it deletes pods instead of evicting them)."""
     return [
         call
         for call in cluster.calls(since)
@@ -70,14 +70,14 @@ def measure_process(
 
 
 def chaoskube(cluster: Cluster, interval: str) -> list[str]:
-    """Return the command that lets chaoskube kill one opted-in pod in each interval."""
+    """Return the command that makes chaoskube kill one opted-in pod per interval."""
     labels = "--labels=simian-army/chaos=enabled"
     options = ["--no-dry-run", labels, "--max-kill=1", f"--interval={interval}", f"--kubeconfig={cluster.kubeconfig}"]
     return [CHAOSKUBE, *options, "--metrics-address=127.0.0.1:0"]  # by default it listens on all interfaces
 
 
 def chaoskube_rounds(cluster: Cluster) -> list[float]:
-    """Return for each round of a running chaoskube the seconds from its first request to its kill."""
+    """Return the seconds from the first request to the kill, for each round of a running chaoskube."""
     position = cluster.audit_mark()
 
     def enough() -> bool:
@@ -91,7 +91,7 @@ def chaoskube_rounds(cluster: Cluster) -> list[float]:
 
 
 def agent_round(cluster: Cluster, scheduled: Fleet) -> Cost:
-    """Return the median time from a planned moment to the eviction, and the memory that the agent has then."""
+    """Return the median time from the scheduled time to the eviction, and the agent's memory usage afterwards."""
     position = cluster.audit_mark()
     process = scheduled.start()
     try:
@@ -110,7 +110,7 @@ def agent_round(cluster: Cluster, scheduled: Fleet) -> Cost:
 
 
 def measure_starts(cluster: Cluster, by_hand: Fleet) -> tuple[Cost, Cost]:
-    """Return the median cost of ``simian once`` and that of its peer, until each has killed a pod."""
+    """Return the median cost of ``simian once`` and of the baseline, until each has killed a pod."""
     once: list[Cost] = []
     peer: list[Cost] = []
     for _ in range(ROUNDS + 1):  # alternate, so that a busy machine slows both; the first run is a warm-up
@@ -123,19 +123,19 @@ def measure_starts(cluster: Cluster, by_hand: Fleet) -> tuple[Cost, Cost]:
 
 
 def measure(cluster: Cluster, pods: int) -> None:
-    """Print the figures for this number of pods."""
+    """Print the results for this number of pods."""
     print(f"{pods} opted-in pods, real API server, median of {ROUNDS}")
     print(f"  {'':29} {'time':>8} {'ratio':>6}   {'memory':>8} {'ratio':>6}")
     once, peer = measure_starts(
         cluster, fleet(cluster, cluster.folder / "by-hand", FleetOptions(schedule="every: 24h"))
     )
-    _print("chaoskube, from its start" if CHAOSKUBE else "official client, one list", peer, peer)
-    _print("simian once, from its start", once, peer)
+    _print("chaoskube, from startup" if CHAOSKUBE else "official client, one list", peer, peer)
+    _print("simian once, from startup", once, peer)
     if CHAOSKUBE:
         peer = Cost(statistics.median(chaoskube_rounds(cluster)), peer.megabytes)
-        _print("chaoskube, a later round", peer, peer)
+        _print("chaoskube, later rounds", peer, peer)
     scheduled = fleet(cluster, cluster.folder / f"scheduled-{pods}", FleetOptions(schedule="every: 3s"))
-    _print("agent, from the planned time", agent_round(cluster, scheduled), peer)
+    _print("agent, from scheduled time", agent_round(cluster, scheduled), peer)
 
 
 def _median(costs: Sequence[Cost]) -> Cost:

@@ -32,26 +32,26 @@ def measure(command: Sequence[str], folder: str, environment: dict[str, str]) ->
 def main() -> None:
     commands = {
         "python -c pass": [sys.executable, "-c", "pass"],
-        "the libraries alone": [sys.executable, "-c", LIBRARIES],
+        "libraries only": [sys.executable, "-c", LIBRARIES],
         **{f"simian {name}": until_first_request(arguments) for name, arguments in COMMANDS.items()},
     }
     if beside := os.environ.get("BESIDE"):
         for name, arguments in COMMANDS.items():
-            commands[f"simian {name}, beside"] = [f"{beside}/.venv/bin/python", *until_first_request(arguments)[1:]]
+            commands[f"simian {name} (other)"] = [f"{beside}/.venv/bin/python", *until_first_request(arguments)[1:]]
     times: dict[str, list[tuple[float, float]]] = {name: [] for name in commands}
     with TemporaryDirectory(prefix="simian-bench-") as folder:
         environment = {**os.environ, **write_config(Path(folder))}
         for _ in range(RUNS + 1):  # alternate, so that a busy machine slows all of them; the first run is a warm-up
             for name, command in commands.items():
                 times[name].append(measure(command, folder, environment))
-    print(f"until the first request, the least of {RUNS} runs: seconds, and those of a processor")
+    print(f"time to first request, best of {RUNS} runs: wall-clock and CPU seconds")
     for name, taken in sorted(times.items()):
         seconds, processor = (min(column) for column in zip(*taken[1:], strict=True))
         print(f"  {name:24} {seconds:6.3f} {processor:6.3f}")
 
 
 def late_imports() -> None:
-    print("milliseconds of a processor that a command would take longer with this import, the least of 3 runs")
+    print("CPU milliseconds that each import would add to a command, best of 3 runs")
     with TemporaryDirectory(prefix="simian-bench-") as folder:
         environment = {**os.environ, **write_config(Path(folder))}
         for module, words in LATE.items():

@@ -42,14 +42,14 @@ FIRST_RUN = datetime(2026, 11, 23, 12, 0, tzinfo=UTC)
 TIMES = 200
 KEY = "0123456789abcdef0123456789abcdef"
 BUDGET = "{per_day: 1000000, cooldown: 0s, max_percent: 100}"
-HEAD = f"{'from the last lease check to the change':46} {'times':>5} {'calls':>5} {'p50':>9} {'p99':>9} {'max':>9}"
+HEAD = f"{'from the last lease check to the injection':46} {'times':>5} {'calls':>5} {'p50':>9} {'p99':>9} {'max':>9}"
 
 
 @dataclass(frozen=True, slots=True)
 class Setup:
     """A server with one target, and the configuration for it.
 
-    ``change`` is a part of the request that injects the fault, from its first line or its body.
+    ``change`` is a substring of the injection request, from its request line or body.
     """
 
     title: str
@@ -60,7 +60,7 @@ class Setup:
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """The time from the last check of the lease to the change, and how many requests were sent in it."""
+    """The time from the last lease check to the injection, and the number of requests sent during it."""
 
     seconds: float
     requests: int
@@ -85,7 +85,7 @@ class WindowTimer:
         self._is_change = False
 
     def on_sent(self, data: object, at: float) -> None:
-        """Note that a part of the request was sent. The last part of the change ends the window."""
+        """Record that a chunk of a request was sent. The injection request's last chunk ends the window."""
         self._is_change = self._is_change or (isinstance(data, bytes) and self.change in data)
         if self._is_change and self._checked_at:
             self._latest = Window(at - self._checked_at, self._requests)
@@ -186,7 +186,7 @@ def leading_app(setup: Setup, folder: Path) -> Iterator[App]:
 
 
 def measure(setup: Setup, times: int) -> tuple[list[Window], float]:
-    """Inject and revert a fault several times. Returns the windows, and how many seconds the lease lasts."""
+    """Inject and revert a fault several times. Return the windows and the lease duration in seconds."""
     timer = WindowTimer(setup.change)
     with TemporaryDirectory(prefix="simian-bench-") as folder, leading_app(setup, Path(folder)) as app:
         context = replace(app.engine.context, lease=ObservedLease(app.engine.context.lease, timer))
@@ -197,7 +197,7 @@ def measure(setup: Setup, times: int) -> tuple[list[Window], float]:
             if not outcome.taken:
                 raise SystemExit(f"{setup.title}: {[checked.verdicts for checked in outcome.denied]}")
             timer.on_injected()
-            fault_holder.end("", "the benchmark goes on")
+            fault_holder.end("", "the benchmark continues")
             while fault_holder.open():
                 fault_holder.tick()
                 app.context.clock.wait(threading.Event(), 0.01)
@@ -206,7 +206,7 @@ def measure(setup: Setup, times: int) -> tuple[list[Window], float]:
 
 
 def row(setup: Setup, windows: list[Window], lease_seconds: float) -> str:
-    """Return a row of the table. The percentages are shares of the time that a lease lasts."""
+    """Return a row of the table. The percentages are relative to the lease duration."""
     times = sorted(window.seconds for window in windows)
     count, requests = len(times), max(window.requests for window in windows)
     p50, p99, longest = times[count // 2], times[min(count * 99 // 100, count - 1)], times[-1]

@@ -1,4 +1,4 @@
-"""The sections ``safety.blackouts`` and ``calendars`` of simian.yaml: when no faults are injected."""
+"""The sections ``safety.blackouts`` and ``calendars`` of simian.yaml: periods in which no faults may start."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class BlackoutSection(Section):
     weekdays: Days = Field(default=frozenset(), description="Days of the week.")
     daily: Windows | None = Field(
         default=None,
-        description="Time ranges, excluding the end time. An overnight window belongs to the day it starts on.",
+        description="Time ranges; the end time is exclusive. An overnight window belongs to the day it starts on.",
     )
     dates: Ranges | None = Field(
         default=None,
@@ -111,8 +111,8 @@ class BlackoutSection(Section):
     stale: Duration | None = Field(
         default=None,
         description=(
-            "How long a cached copy of the calendar stays valid. Must be at least three times `refresh`. "
-            "Defaults to 1h for a URL and 1m for a file."
+            "How long a cached copy of the calendar stays valid. Must be longer than `refresh`. "
+            "Defaults to 1h for a URL and 1m for a file, or to three times `refresh` if that is longer."
         ),
     )
     calendar: str = Field(default="", description="Name of an entry in `calendars`.")
@@ -134,10 +134,10 @@ class BlackoutSection(Section):
             raise ValueError(f"the blackout is empty: set {', '.join(WORDS[:-1])} or {WORDS[-1]}")
         unused = [word for word in ("refresh", "stale") if getattr(self, word) is not None and self.ical is None]
         if unused:
-            raise LocatedError([(unused[0], f"{unused[0]} requires ical", "remove it, or add ical")])
+            raise LocatedError([(unused[0], f"{unused[0]} requires ical", "remove it, or add `ical`")])
         if self.ical is not None and self.ages[1] <= self.ages[0]:
             message = "the calendar would be stale before its next refresh"
-            raise LocatedError([("stale", message, "make stale longer than refresh")])
+            raise LocatedError([("stale", message, "make `stale` longer than `refresh`")])
         return self
 
     @property
@@ -189,7 +189,7 @@ def _check_calendar(name: str, windows: Sequence[BlackoutSection]) -> Iterator[t
     for number, blackout in enumerate(windows):
         for word in ("calendar", "monkeys"):
             if getattr(blackout, word):
-                hint = f"set it in safety.blackouts, next to calendar: {name}"
+                hint = f"set it in safety.blackouts, next to `calendar: {name}`"
                 yield f"{where}[{number}].{word}", f"{word} is not allowed in a calendar's window", hint
 
 

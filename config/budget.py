@@ -27,7 +27,9 @@ def _parse_cooldown(value: object) -> object:
     try:
         cooldown = parse_duration(text)
     except ValueError as error:
-        raise ValueError(f"{text!r} is not a cooldown: use a value such as 30m, 4h, 1d or 2 working days") from error
+        raise ValueError(
+            f"{text!r} is not a valid cooldown: use a value such as 30m, 4h, 1d or 2 working days"
+        ) from error
     return _check_length(cooldown, text)
 
 
@@ -43,7 +45,7 @@ def _parse_due_after(value: object) -> object:
 def _check_length(length: timedelta, text: str) -> timedelta:
     if length > timedelta(days=MAX_DAYS):
         raise ValueError(
-            f"{text!r} exceeds the {MAX_DAYS} days of fault history that are checked: use {MAX_DAYS}d or less"
+            f"{text!r} is too long, because only {MAX_DAYS} days of fault history are checked: use {MAX_DAYS}d or less"
         )
     return length
 
@@ -52,7 +54,7 @@ def _check_limit(value: object) -> object:
     number = whole_number(value.strip()) if isinstance(value, str) else value  # text, as from an environment variable
     if value is None or (isinstance(number, int) and not isinstance(number, bool) and number >= 0):
         return number
-    raise ValueError(f"{value!r} is not a whole number of 0 or more; only per_day takes fractions")
+    raise ValueError(f"{value!r} is not a whole number of 0 or more; only `per_day` accepts fractions")
 
 
 def _require_days(days: frozenset[int]) -> frozenset[int]:

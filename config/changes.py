@@ -26,7 +26,7 @@ class ConfigWatcher:
     """Calls ``on_change`` when the configuration changes. An invalid change is rejected, and has no effect.
 
     ``on_return`` is called when a rejected change is undone and the file matches the active configuration again.
-    ``file_is_known`` is true if the file's current content has already been rejected.
+    Set ``file_is_known`` if the file's current content has already been rejected, so that it is not reported again.
     """
 
     loaded: LoadedConfig

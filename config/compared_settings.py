@@ -1,8 +1,8 @@
 """Compute the digests that a CLI command and the running agent use to check that they have the same configuration.
 
-The comparison covers only the settings that decide which faults start, and where and when, because a laptop may reach
-the same cluster through a different context. The digests are keyed with the fleet key, so they cannot be used to guess
-the settings.
+The comparison covers only the settings that decide which faults start, and where and when. Connection settings are left
+out, because a laptop may reach the same cluster through a different kubeconfig context. The digests are keyed with the
+fleet key, so they cannot be used to guess the settings.
 """
 
 from __future__ import annotations

@@ -52,14 +52,17 @@ class ComparisonSection(JudgeSection):
     )
     secret: SecretStr = Field(
         default=SecretStr(""),
-        description="Secret for this comparison only, used as a bearer token and in Flagger's URLs.",
+        description="Secret that is valid only for this comparison. Accepted as a bearer token; required for Flagger.",
     )
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         yield from super()._missing_keys(kind)
         secret, every = self.secret.get_secret_value(), self.interval
         if secret and not re.fullmatch(f"[A-Za-z0-9_-]{{{SHORTEST_TOKEN},200}}", secret):
-            why = f"must be {SHORTEST_TOKEN} to 200 letters, digits, - or _ (the value is not shown)"
+            why = (
+                f"must consist of {SHORTEST_TOKEN} to 200 letters, digits, hyphens or underscores "
+                "(the value is not shown)"
+            )
             yield "secret", why, "generate one with `openssl rand -hex 32`"
         shortest = self.warm_up + max(self.at_least, FEWEST_SAMPLES * every)
         if self.last < shortest:

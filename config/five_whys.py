@@ -19,7 +19,7 @@ Text = Annotated[str, AfterValidator(str.strip), Field(min_length=1, max_length=
 HEAD = """\
 # The five whys of run {name}: why it failed, why that happened, and so on. List at most {most} causes.
 # Keep it blameless. A remedy prevents a recurrence, and its owner makes sure that it is carried out.
-# Save this as {file}, fill it in, then: {command}
+# Save this as {file}, fill it in, and then run: {command}
 run: {run}
 whys:
 """

@@ -81,16 +81,16 @@ class StepSection(Section):
     def _check_keys(self) -> StepSection:
         if bool(self.monkey) == bool(self.fault):
             given = "both" if self.monkey else "neither"
-            raise ValueError(f"specify exactly one of monkey and fault, not {given}")
+            raise ValueError(f"specify either `monkey` or `fault` (this step has {given})")
         wrong = []
         if self.fault and not self.target:
             wrong.append(
-                ("fault", "a step with a fault requires a target", "use a setting such as target: pod shop/web-1")
+                ("fault", "a step with a fault requires a target", "use a setting such as `target: pod shop/web-1`")
             )
         if self.monkey:
             wrong_keys = [word for word in ONLY_FAULTS if word in self.model_fields_set]
             wrong += [
-                (word, f"{word} applies only to steps with a fault; a monkey uses its own setting", "remove it")
+                (word, f"`{word}` applies only to steps with a fault; a monkey uses its own setting", "remove it")
                 for word in wrong_keys
             ]
         if wrong:
@@ -118,7 +118,7 @@ class KnownNames(Value):
 
     ``monkeys`` maps each monkey to its fault duration, and ``faults`` maps each fault to its parameter validator.
 
-    ``check_hold`` yields the reasons why a step's ``hold`` (fault duration) is too long for its monkey or fault.
+    ``check_hold`` yields errors if a step's fault duration, ``hold``, is too long for its monkey or fault.
     ``lasts`` returns how long the step's fault will last.
     """
 
@@ -152,7 +152,7 @@ def load_gameday(path: Path, known: KnownNames) -> GameDayPlan:
 
 
 def steady_states_of(path: Path) -> dict[int, dict[str, SteadyStateSection]]:
-    """Return a game day's probes by step number, starting at 1. Key 0 holds the probes for the whole game day.
+    """Return a game day's probes by step number. Steps start at 1, and key 0 holds the whole game day's probes.
 
     Raises:
         ConfigError: the file is invalid. The message lists every error.
@@ -200,7 +200,8 @@ def _check_probes(probes: Mapping[str, SteadyStateSection]) -> Iterator[tuple[st
     for where, probe in probes.items():
         for key in probe.keys_for_target:
             why = f"{key} depends on the target, which is not available to a game day's probes"
-            yield f"{where}.{key}", why, "use literal names, or move the probe to a monkey and run that monkey"
+            hint = "use literal names, or move the probe to a monkey and run that monkey in a step"
+            yield f"{where}.{key}", why, hint
 
 
 def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tuple[str, str, str]]:

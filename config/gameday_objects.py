@@ -30,13 +30,23 @@ class GameDayObjects(Section):
 
     monkeys: Names = Field(default=(), description="Monkeys that GameDays may run. If empty, GameDays are ignored.")
     probes: Mapping[str, NamedProbe] = Field(default={}, description="Named probes that GameDays may use.")
-    at_once: int = Field(default=4, ge=1, le=20, description="Maximum concurrent game days (one per namespace).")
-    per_hour: int = Field(default=12, ge=1, le=600, description="Maximum game days started per hour in one namespace.")
+    at_once: int = Field(
+        default=4,
+        ge=1,
+        le=20,
+        description="Maximum number of concurrent game days. Each namespace can run only one at a time.",
+    )
+    per_hour: int = Field(
+        default=12, ge=1, le=600, description="Maximum number of game days started per hour in one namespace."
+    )
     per_namespace: int = Field(
         default=50,
         ge=1,
         le=500,
-        description="Maximum number of GameDay objects per namespace. No game day starts in a namespace that has more.",
+        description=(
+            "Maximum number of GameDay objects per namespace. "
+            "No game day starts in a namespace that exceeds this limit."
+        ),
     )
     longest: Duration = Field(
         default=timedelta(hours=4),
@@ -62,13 +72,13 @@ class GameDayObjects(Section):
             queries = [*filter(None, [probe.query]), *probe.matchers]
             if probe.node_pressure or any(query.names - {"namespace"} for query in queries):
                 why = "the probe depends on the target, which is not available to a game day's probes"
-                yield where, why, "use only the placeholder $namespace, and do not use node_pressure"
+                yield where, why, "use only the placeholder $namespace, and do not use `node_pressure`"
 
 
 def _leaves_namespace(monkey: Any) -> str:
     """Explain why GameDay objects cannot use this monkey, or return an empty string if they can."""
     if monkey.on != "kubernetes":
-        return f"is on {monkey.on}, which has no namespaces"
+        return f"runs on {monkey.on}, which has no namespaces"
     if monkey.plugin is None:  # it cannot be loaded, and is disabled
         return ""
     if not monkey.plugin.needs.faults:
@@ -76,5 +86,5 @@ def _leaves_namespace(monkey: Any) -> str:
     for fault in monkey.plugin.needs.faults:
         plugin = installed("fault").get(fault)
         if plugin and ("list", "", "pods", "") in plugin.options.granted_everywhere():
-            return f"injects {fault}, which affects a node and all its pods, in any namespace"
+            return f"injects {fault}, which affects a node and all its pods, regardless of their namespace"
     return ""

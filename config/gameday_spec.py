@@ -30,7 +30,9 @@ Name = Annotated[str, Field(min_length=1, max_length=63)]
 class ObjectStep(Section):
     """One run of a monkey."""
 
-    name: str = Field(default="", max_length=200, description="Name of the step in the status and the report.")
+    name: str = Field(
+        default="", max_length=200, description="Name of the step, as shown in the status and the report."
+    )
     monkey: Name = Field(description="A monkey that the fleet makes available to GameDay objects.")
     target: str = Field(
         default="",
@@ -94,10 +96,10 @@ class GameDaySpec(Section):
         default=None, description="Run on this schedule, in the fleet's time zone, instead of immediately."
     )
     suspend: bool = Field(
-        default=False, description="Do not start automatically; wait for a command in status.commands."
+        default=False, description="Do not start automatically; wait for a command in `status.commands`."
     )
     fleet: str = Field(
-        default="", max_length=40, description="The fleet that runs the game day, if the cluster has several."
+        default="", max_length=40, description="The fleet that runs the game day, if the cluster has several fleets."
     )
 
     @model_validator(mode="after")

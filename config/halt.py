@@ -20,8 +20,8 @@ class HaltSection(Section):
         pattern=NAME,
         max_length=63,
         description=(
-            "Namespace of `configmap`. Defaults to the agent's namespace. If set, "
-            "`simian halt` also annotates that ConfigMap."
+            "Namespace of the halt ConfigMap. Defaults to the agent's namespace; outside a cluster, no ConfigMap is "
+            "read by default. If this key is set, `simian halt` also annotates that ConfigMap."
         ),
     )
     configmap: str = Field(
@@ -41,6 +41,6 @@ class WatchdogSection(Section):
         max_length=63,
         description=(
             "Namespace for the watchdog's Secrets. Defaults to the agent's namespace. Outside a cluster, "
-            "the default is to use files instead."
+            "the watchdog's records are stored in files by default."
         ),
     )

@@ -19,7 +19,7 @@ class WorkloadSelect(Section):
 
     namespaces: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Namespaces.")
     labels: Query = Field(
-        default="", examples=["tier=web"], description="Label selector for the workload, not its pods."
+        default="", examples=["tier=web"], description="Selector for the workload's own labels, not those of its pods."
     )
     names: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Names of workloads.")
 
@@ -41,7 +41,7 @@ class WatchEntry(Section):
     def _check_probes(self) -> WatchEntry:
         if not self.steady_state:
             raise LocatedError([("steady_state", "is empty, so nothing would be measured", "add a probe")])
-        why = "the probe checks one node, but a workload does not run on a single node"
+        why = "the probe checks one node, but a workload is not tied to a single node"
         mistakes = [
             (key, why, "use $namespace and $name in a query")
             for key, probe in keyed("steady_state", self.steady_state).items()
@@ -106,8 +106,8 @@ class Immune(Section):
     hook: HookSection | None = Field(
         default=None,
         description=(
-            "Webhook for failed rollouts. If `rollback` is set, "
-            "the webhook is called only for workloads that a GitOps tool deploys."
+            "Webhook for failed rollouts of workloads that have the label `simian-army/rollback: enabled`. "
+            "If `rollback` is set, the webhook is called only for workloads deployed by a GitOps tool."
         ),
     )
     commit_annotations: Names = Field(
@@ -124,7 +124,7 @@ class Immune(Section):
         unused = {"watch": "these entries have no effect", "rollback": "nothing would be rolled back"}
         unused |= {"hook": "the hook would never be called"}
         mistakes = [
-            (key, f"rollouts are not watched, so {why}", "add after_rollout: 10m")
+            (key, f"rollouts are not watched, so {why}", "add `after_rollout: 10m`")
             for key, why in unused.items()
             if getattr(self, key) and not self.after_rollout
         ]

@@ -70,12 +70,16 @@ class JudgeMetric(Section):
     fatal: Annotated[float, BeforeValidator(parse_times)] = Field(
         default=FATAL,
         examples=["5x"],
-        description="If this metric is clearly worse by this factor, the verdict is `fail` regardless of the others.",
+        description=(
+            "If this metric is clearly worse by this factor, the verdict is `fail` regardless of the other metrics. "
+            "Does not apply to `info` metrics."
+        ),
     )
     limit: float | None = Field(
         default=None,
         description=(
-            "For a `guard` metric: end the fault if affected members exceed this value in two consecutive samples."
+            "For a `guard` metric: end the fault if affected members exceed this value in two consecutive samples. "
+            "If `allow` is negative, this value is a lower limit instead."
         ),
     )
     role: Role | None = Field(
@@ -90,7 +94,13 @@ class JudgeMetric(Section):
         default="",
         description="Metrics with the same group name share one weight. By default, each metric has its own weight.",
     )
-    required: bool = Field(default=True, description="Whether a `pass` requires data for this metric.")
+    required: bool = Field(
+        default=True,
+        description=(
+            "If `true`, missing data lowers the score and, for a `guard` metric, prevents a `pass`. "
+            "If `false`, the metric is ignored when it has no data."
+        ),
+    )
 
     def judged(self) -> Metric:
         """Convert this section to the ``Metric`` that the canary judge evaluates."""
@@ -100,7 +110,7 @@ class JudgeMetric(Section):
         )
 
     def misplaced(self, kind: str) -> Iterator[tuple[str, str, str]]:
-        """Yield an error for each of this metric's keys that is missing or invalid for Prometheus or CloudWatch."""
+        """Yield an error for each key that is missing or invalid for the metric source ``kind``."""
         if kind == "prometheus":
             if self.query is None:
                 yield "query", "the query is missing", 'use a query such as max(latency_seconds{pod=~"$members"})'
@@ -145,7 +155,8 @@ class JudgeSection(ProbeSection):
         default=None,
         ge=timedelta(seconds=1),
         description=(
-            "Sampling interval, no shorter than the query's `rate()` range. Defaults to 15s, or 1m for `cloudwatch`."
+            "Sampling interval, which should be at least as long as the query's `rate()` range. "
+            "Defaults to 15s, or 1m for `cloudwatch`."
         ),
     )
     control: Names = Field(
@@ -197,12 +208,12 @@ class JudgeSection(ProbeSection):
         if self.metrics and not sum(self.weights.get(group, 1) for group in groups):
             yield "weights", "all weights are 0", "set at least one weight above 0"
         if self.stop_score >= self.pass_score:
-            why = f"a score of {self.pass_score:g} would count as a pass, but would also end the fault"
-            yield "stop_score", why, f"use a value below pass_score, which is {self.pass_score:g}"
+            why = "the score that ends the fault must be lower than the score that passes"
+            yield "stop_score", why, f"use a value below `pass_score`, which is {self.pass_score:g}"
 
     def _wrong_for_cloudwatch(self) -> Iterator[tuple[str, str, str]]:
         if self.interval % timedelta(minutes=1):
-            yield "every", "must be a whole number of minutes for CloudWatch", "use a setting such as every: 1m"
+            yield "every", "must be a whole number of minutes for CloudWatch", "use a setting such as `every: 1m`"
         if any("*" in name for name in self.control):
             yield "control", "CloudWatch does not support wildcards", "use full member names, without *"
 
@@ -211,9 +222,10 @@ class JudgeSection(ProbeSection):
         if hold < FEWEST_SAMPLES * self.interval:
             longest = max(1, int(hold.total_seconds() // FEWEST_SAMPLES))
             why = (
-                f"a fault of {hold.total_seconds():g} s yields too few samples: at least {FEWEST_SAMPLES} are required"
+                f"a fault lasting {hold.total_seconds():g} s yields too few samples: "
+                f"at least {FEWEST_SAMPLES} are required"
             )
-            fix = f"set every: {longest}s, or use a longer hold"
+            fix = f"set `every: {longest}s`, or use a longer hold"
             if self.cloudwatch and longest < 60:
-                fix = f"set hold: {FEWEST_SAMPLES}m or more"
+                fix = f"set `hold` to {FEWEST_SAMPLES}m or more"
             yield "judge.every", why, fix

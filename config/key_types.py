@@ -18,13 +18,13 @@ def _duration(value: object) -> object:
     if isinstance(value, timedelta):
         return value
     if not isinstance(value, str):
-        raise ValueError(f"{value!r} is not a duration: use a value such as 90s, 30m, 2h or 1d")
+        raise ValueError(f"{value!r} is not a valid duration: use a value such as 90s, 30m, 2h or 1d")
     return parse_duration(value)
 
 
 def _daily(value: object) -> object:
     if not isinstance(value, str | DailyWindow):
-        raise ValueError(f'{value!r} is not a time window: put it in quotes, for example "22:00-06:00"')
+        raise ValueError(f'{value!r} is not a valid time window: put it in quotes, for example "22:00-06:00"')
     return DailyWindow.parse(value) if isinstance(value, str) else value
 
 

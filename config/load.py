@@ -37,7 +37,7 @@ _TO_REVERT = frozenset({"fleet", "key", "ledger", "platforms", "leader", "halt",
 class LoadedConfig(Value):
     """A valid configuration. ``digest`` is the SHA-256 of its values, excluding secrets.
 
-    ``secrets`` are the files that the secrets come from; ``with_new_secrets`` reads them again.
+    ``secrets`` lists the files that the secrets are read from. Call ``with_new_secrets`` to reload them.
     """
 
     settings: Settings
@@ -102,7 +102,7 @@ def load_monkeys(path: Path, vet: Vet = allow_any_plugin) -> tuple[MonkeyEntry, 
     Monkeys that refer to an unreadable secret are omitted.
 
     Raises:
-        ConfigError: the file is invalid. Errors in sections and monkeys that use an unreadable secret are ignored.
+        ConfigError: the file is invalid. Errors are ignored in any section or monkey with an unreadable secret.
     """
     return _read(path, vet).monkeys()
 
@@ -135,8 +135,8 @@ def load_for_serving(path: Path) -> LoadedConfig:
 def load_for_revert(path: Path, vet: Vet = allow_any_plugin) -> tuple[LoadedConfig, tuple[Mistake, ...]]:
     """Read a configuration for reverting faults, tolerating errors in the sections that a revert does not need.
 
-    Invalid monkeys and sections are dropped until the rest is valid. Only the first round of errors is returned,
-    because later ones may be caused by what was dropped.
+    Invalid monkeys and sections are dropped until the rest is valid. Only the errors from the first validation are
+    returned, because dropping those parts may itself cause more errors.
 
     Raises:
         ConfigError: a section that a revert needs is invalid.
@@ -278,7 +278,8 @@ class _ReferenceResolver(Value):
         except OSError as error:
             hint = "use a file that the current user can read"
             if isinstance(error, FileNotFoundError):  # `simian init` creates a key only with a new configuration
-                hint = f"create the file{' (for a new fleet, with `openssl rand -hex 32`)' if where == 'key' else ''}"
+                how = " (for a new fleet, generate a key with `openssl rand -hex 32`)" if where == "key" else ""
+                hint = f"create the file{how}"
             return self._mistake(where, f"{match[0]} cannot be read: {error.strerror}", hint)
 
     def _mistake(self, where: str, message: str, hint: str) -> str:

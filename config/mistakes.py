@@ -45,7 +45,7 @@ def locate(error: LocatedError, path: Path, lines: Lines) -> list[Mistake]:
 
 
 def line_of(lines: Lines, where: str) -> int:
-    """Return the line number of a key or one of its aliases. If the key is missing, use its closest parent."""
+    """Return a key's line number, under its current or former name. If the key is missing, use its closest parent."""
     by_older_names = re.sub(r"\w+", lambda key: OLDER_KEYS.get(key[0], key[0]), where)
     return lines.get(max(_nearest(lines, where), _nearest(lines, by_older_names), key=len), 1)
 

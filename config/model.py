@@ -1,7 +1,7 @@
 """Base classes for declaring the sections of a YAML file, which ``config/reading.py`` validates.
 
-The names follow pydantic, but the code is our own. Pydantic builds a validator for every key of every section at
-startup, which adds 0.1 s to each command. Here a section is inspected only if the file contains it.
+The API is modelled on pydantic's, but does not use pydantic, which would add 0.1 s to each command by building a
+validator for every key of every section at startup. This module inspects a section only if the file contains it.
 """
 
 from __future__ import annotations
@@ -209,7 +209,10 @@ def _given(value: Any) -> Any:
 
 
 def _once(function: F) -> F:
-    """Like ``functools.cache``, but keeps the function's type, because mypy rejects section classes as unhashable."""
+    """Wrap ``functools.cache``, keeping the function's signature.
+
+    Otherwise mypy would reject section classes as unhashable arguments.
+    """
     return cast("F", cache(function))
 
 

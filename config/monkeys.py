@@ -35,7 +35,7 @@ class Approval(Section):
         if on == "kubernetes":
             return []
         why = f"approval is not supported on {on}: it relies on a Kubernetes annotation and RBAC"
-        return [("approval", why, "remove approval, and start the monkey manually with `simian once`")]
+        return [("approval", why, "remove `approval`, and start the monkey manually with `simian once`")]
 
 
 SHORTEST_ANNOUNCEMENT = timedelta(minutes=1)
@@ -53,17 +53,17 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
     if monkey.announce is None:
         return
     if monkey.on != "kubernetes":
-        why = f"announce is not supported on {monkey.on}: owners can only opt out with a Kubernetes annotation"
+        why = f"`announce` is not supported on {monkey.on}: owners need a Kubernetes annotation to opt out"
         yield "announce", why, "remove it; `simian plan --ical` lists upcoming runs"
     if monkey.schedule.after:
         why = "a run triggered by a rollout cannot be announced in advance"
-        yield "announce", why, "use schedule.every, cron or mtbf, or remove announce"
+        yield "announce", why, "set `every`, `cron` or `mtbf` in `schedule`, or remove `announce`"
     if monkey.schedule.manual:
         why = "a manual run cannot be announced in advance"
-        yield "announce", why, "use schedule.every, cron or mtbf, or remove announce"
+        yield "announce", why, "set `every`, `cron` or `mtbf` in `schedule`, or remove `announce`"
     if monkey.approval:
         why = "a fault that requires approval has no fixed time to announce"
-        yield "announce", why, "remove either announce or approval"
+        yield "announce", why, "remove either `announce` or `approval`"
 
 
 def _parse_days(value: object) -> object:
@@ -84,9 +84,11 @@ class EachGroup(Section):
     @model_validator(mode="after")
     def _check_units(self) -> EachGroup:
         if self.min is not None and self.min.working != self.mean.working:
-            raise ValueError(f"mean is {self.mean}, but min is {self.min}: use days for both, or working days for both")
+            raise ValueError(
+                f"`mean` is {self.mean}, but `min` is {self.min}: use days for both, or working days for both"
+            )
         if self.least.count > self.mean.count:
-            raise ValueError(f"mean is {self.mean}, which is less than min ({self.least})")
+            raise ValueError(f"`mean` is {self.mean}, which is less than `min` ({self.least})")
         return self
 
     @property
@@ -98,29 +100,29 @@ class EachGroup(Section):
         """Return the monkey's keys that conflict with ``each_group``, each with the reason and a suggestion."""
         wrong = []
         if monkey.schedule.mtbf is not None:
-            hint = "use schedule.every or cron to set how often a group may be selected"
-            wrong.append(("schedule.mtbf", "each_group.mean already sets the time between faults", hint))
+            hint = "use `schedule.every` or `schedule.cron` to set how often a group may be selected"
+            wrong.append(("schedule.mtbf", "`each_group.mean` already sets the time between faults", hint))
         if monkey.schedule.after is not None:
-            why = "each_group cannot be combined with runs after rollouts"
+            why = "`each_group` cannot be combined with runs triggered by rollouts"
             wrong.append(
                 (
                     "schedule.after",
                     why,
-                    "remove each_group, and use budget.cooldown to set the minimum time between faults",
+                    "remove `each_group`, and use `budget.cooldown` to set the minimum time between faults",
                 )
             )
         if monkey.schedule.manual:
-            why = "each_group cannot be combined with manual runs"
+            why = "`each_group` cannot be combined with manual runs"
             wrong.append(
                 (
                     "schedule.manual",
                     why,
-                    "remove each_group, and use budget.cooldown to set the minimum time between faults",
+                    "remove `each_group`, and use `budget.cooldown` to set the minimum time between faults",
                 )
             )
         if monkey.budget.cooldown is not None:
             wrong.append(
-                ("budget.cooldown", "each_group.min already sets this monkey's cooldown", "remove one of them")
+                ("budget.cooldown", "`each_group.min` already sets this monkey's cooldown", "remove either key")
             )
         return wrong
 
@@ -142,7 +144,7 @@ class Stages(Section):
     """Limits how many targets a run may select, starting with a few and allowing more as runs pass."""
 
     steps: tuple[Annotated[Amount, BeforeValidator(_parse_step)], ...] = Field(
-        description="Maximum targets per run at each stage, as a number or a percentage of the eligible targets."
+        description="Limit on targets per run at each stage, as a number or a percentage of the eligible targets."
     )
     widen_after: int = Field(
         default=5,
@@ -153,7 +155,7 @@ class Stages(Section):
     @model_validator(mode="after")
     def _check_order(self) -> Stages:
         if not self.steps:
-            raise ValueError("steps is empty: list at least one step, for example [1, 5%, 34%]")
+            raise ValueError("`steps` is empty: list at least one step, for example [1, 5%, 34%]")
         for percent in (False, True):
             numbers = [step.number for step in self.steps if step.percent is percent]
             if numbers != sorted(numbers):
@@ -181,9 +183,9 @@ class Segment(Section):
     def _check_keys(self) -> Segment:
         given = [key for key in self.WORDS if getattr(self, key)]
         if len(given) != 1:
-            raise ValueError(f"specify exactly one of {', '.join(self.WORDS)}, not {' and '.join(given) or 'none'}")
+            raise ValueError(f"specify exactly one of {', '.join(self.WORDS)} (found {' and '.join(given) or 'none'})")
         if self.salt and not self.percent:
-            raise ValueError("salt requires percent: add percent, or remove salt")
+            raise ValueError("`salt` requires `percent`: add `percent`, or remove `salt`")
         return self
 
     def misplaced(self, on: str) -> Iterator[tuple[str, str, str]]:
@@ -194,7 +196,7 @@ class Segment(Section):
                 yield (
                     f"segment.{word}",
                     f"{on} has no {word}",
-                    f"they are supported on {known}; percent works on every platform",
+                    f"`{word}` is supported only on {known}; `percent` works on every platform",
                 )
 
 
@@ -211,32 +213,38 @@ SIMILARITY = 0.8
 """The similarity (1 is identical) at which a kind counts as a misspelling of a well-known one."""
 
 HINTS = {
-    "labels": {"toxiproxy": ("proxies have no labels", "use names instead")},
+    "labels": {"toxiproxy": ("proxies have no labels", "use `names` instead")},
     "annotations": {
-        "aws": ("annotations are supported only on kubernetes", "on aws, use labels, which match tags"),
-        "toxiproxy": ("annotations are supported only on kubernetes", "select proxies with names"),
+        "aws": ("annotations are supported only on kubernetes", "on aws, use `labels` to match tags"),
+        "toxiproxy": ("annotations are supported only on kubernetes", "use `names` to select proxies"),
     },
     "namespace_labels": {
-        "aws": ("namespace_labels are supported only on kubernetes", "on aws, use regions, or labels (to match tags)"),
-        "toxiproxy": ("namespace_labels are supported only on kubernetes", "select proxies with names or endpoints"),
+        "aws": (
+            "`namespace_labels` is supported only on kubernetes",
+            "on aws, use `regions`, or use `labels` to match tags",
+        ),
+        "toxiproxy": (
+            "`namespace_labels` is supported only on kubernetes",
+            "use `names` or `endpoints` to select proxies",
+        ),
     },
     "owners": {
         "aws": (
             "selecting by owner kind is supported only on kubernetes",
-            "on aws, use labels with the tag aws:autoscaling:groupName",
+            "on aws, use `labels` to match the tag aws:autoscaling:groupName",
         ),
-        "toxiproxy": ("selecting by owner kind is supported only on kubernetes", "select proxies with names"),
+        "toxiproxy": ("selecting by owner kind is supported only on kubernetes", "use `names` to select proxies"),
     },
     "kinds": {
-        "kubernetes": ("kinds are supported only on aws", "on kubernetes, use owners"),
-        "toxiproxy": ("kinds are supported only on aws", "remove it"),
+        "kubernetes": ("`kinds` is supported only on aws", "on kubernetes, use `owners`"),
+        "toxiproxy": ("`kinds` is supported only on aws", "remove it"),
     },
-    "min_age": {"toxiproxy": ("a proxy has no known age", "remove it")},
+    "min_age": {"toxiproxy": ("the age of a proxy is unknown", "remove it")},
     "nodes": {
-        "aws": ("nodes are supported only on kubernetes", "on aws, select instances with names or labels"),
-        "toxiproxy": ("nodes are supported only on kubernetes", "select proxies with endpoints"),
+        "aws": ("`nodes` is supported only on kubernetes", "on aws, use `names` or `labels` to select instances"),
+        "toxiproxy": ("`nodes` is supported only on kubernetes", "use `endpoints` to select proxies"),
     },
-    "zones": {"toxiproxy": ("a proxy has no zone", "select proxies with endpoints")},
+    "zones": {"toxiproxy": ("a proxy has no zone", "use `endpoints` to select proxies")},
 }
 """The ``select`` keys that a platform does not support, each with the reason and a suggestion."""
 
@@ -274,7 +282,7 @@ class Select(Section):
     names: Annotated[Patterns, Some] = Field(default=(), description="Names of targets.")
     kinds: Annotated[tuple[str, ...], Some] = Field(
         default=(),
-        description="Kinds of target, such as `database` and `cache`, if a fault supports several kinds. AWS only.",
+        description="Kinds of target, such as `database` and `cache`, if a fault supports several kinds.",
     )
     namespaces: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Namespaces. Kubernetes only.")
     namespace_labels: Query = Field(
@@ -292,7 +300,7 @@ class Select(Section):
         description="Minimum age of a target for this monkey. Not supported on toxiproxy.",
     )
     nodes: Annotated[KubernetesPatterns, Some] = Field(
-        default=(), description="Names of nodes. For pods, matches the node that they run on. Kubernetes only."
+        default=(), description="Names of nodes. A pod matches if it runs on one of these nodes. Kubernetes only."
     )
     zones: Annotated[Patterns, Some] = Field(default=(), description="Zones. Not supported on toxiproxy.")
 
@@ -303,7 +311,7 @@ class Select(Section):
 
     @property
     def placement(self) -> tuple[tuple[str, Names], ...]:
-        """Return the patterns for nodes and zones."""
+        """Return the configured node and zone patterns, as (``node`` or ``zone``, patterns) pairs."""
         return tuple((kind, patterns) for kind, patterns in (("node", self.nodes), ("zone", self.zones)) if patterns)
 
     def misplaced(self, on: str) -> Iterator[tuple[str, str, str]]:
@@ -314,13 +322,13 @@ class Select(Section):
         try:
             _check_labels(self.labels, on)
         except (ValueError, PlatformError) as error:
-            yield "select.labels", str(error), "use a value such as app=web,tier in (a,b)"
+            yield "select.labels", str(error), "use a selector such as `app=web,tier in (a,b)`"
         for number, name in enumerate(self.names if on == "kubernetes" else ()):
             if "/" in name:
                 yield (
                     f"select.names[{number}]",
                     f"{name!r} matches nothing",
-                    "use only the name, without the part before /",
+                    "use only the name, without the slash and the part before it",
                 )
         for word, hints in HINTS.items():
             if on in hints and getattr(self, word):

@@ -39,7 +39,7 @@ class ProxyPods(Section):
     toxiproxy: str = Field(default=TOXIPROXY, min_length=1, description="The toxiproxy image, with a tag or digest.")
     pull_secrets: Names = Field(
         default=(),
-        description="Image pull Secrets, in the target's namespace, for all pods that faults create.",
+        description="Image pull Secrets for all pods that faults create. Each must exist in the target's namespace.",
     )
     hosts: Patterns = Field(default=(), description="External hosts that `dependency-latency` may affect.")
 
@@ -73,7 +73,9 @@ def check_hosts(value: Names) -> Names:
 class Kubernetes(Section):
     """One Kubernetes cluster."""
 
-    context: str = Field(default="", description="A kubeconfig context, or `in-cluster`. Required unless `embedded`.")
+    context: str = Field(
+        default="", description="A kubeconfig context, or `in-cluster`. Required unless `embedded` is true."
+    )
     embedded: bool = Field(
         default=False, description="Use the built-in Kubernetes API server, which exists only while the command runs."
     )
@@ -89,7 +91,7 @@ class Kubernetes(Section):
         default=500,
         ge=1,
         le=10_000,
-        description="Page size of list requests. Metadata-only lists default to 2000.",
+        description="Page size of list requests. If this is left at its default, metadata-only lists use 2000.",
     )
     timeout: Duration = Field(default=timedelta(seconds=5), description="Request timeout.")
     exec: bool = Field(
@@ -137,11 +139,14 @@ class Kubernetes(Section):
     def _check_keys(self) -> Kubernetes:
         if bool(self.context) == self.embedded:
             raise ValueError(
-                "set either context (a kubeconfig context, or in-cluster) or embedded: true; there is no default "
-                "cluster"
+                "there is no default cluster: set either `context` (a kubeconfig context, or in-cluster) or "
+                "`embedded: true`"
             )
         if self.embedded and self.server:
-            problem = "server cannot be set with embedded: true, because that cluster's port changes on every start"
+            problem = (
+                "`server` cannot be set with `embedded: true`, because the embedded cluster's port changes on every "
+                "start"
+            )
             raise LocatedError([("server", problem, "remove server")])
         return self
 
@@ -149,7 +154,7 @@ class Kubernetes(Section):
 class Aws(Section):
     """One or more AWS accounts."""
 
-    regions: Names = Field(default=(), description="Regions to search for targets. Required unless `embedded`.")
+    regions: Names = Field(default=(), description="Regions to search for targets. Required unless `embedded` is true.")
     accounts: Names = Field(
         default=(),
         description="Allowed account IDs, each 12 digits in quotes. Required unless this is a dry run.",
@@ -208,14 +213,15 @@ class Aws(Section):
             return value
         if not found:
             raise ValueError(
-                f"{value!r} is not a role ARN: use arn:aws:iam::{{account}}:role/NAME, and leave {{account}} unchanged"
+                f"{value!r} is not a role ARN: use arn:aws:iam::{{account}}:role/NAME, and keep the "
+                "{account} placeholder as is"
             )
         others = {*info.data.get("accounts", ())} - {found[1]}
         if found[1] != "{account}" and others:
             # EventBridge Scheduler accepts only roles of its own account
             raise ValueError(
-                f"this role is in account {found[1]}, but accounts lists {' and '.join(sorted(others))}: replace the "
-                f"account ID with the placeholder {{account}}, and create the role in each account"
+                f"this role is in account {found[1]}, but `accounts` lists {' and '.join(sorted(others))}: replace "
+                f"the account ID with the placeholder {{account}}, and create the role in each account"
             )
         return value
 
@@ -224,11 +230,11 @@ class Aws(Section):
         if self.embedded:
             return self
         if not self.regions:
-            raise ValueError("list the regions, for example regions: [eu-west-1]; there are no default regions")
+            raise ValueError("there are no default regions: list the regions, for example `regions: [eu-west-1]`")
         if self.role and not _ROLE.fullmatch(self.role):
             raise ValueError(
-                f"{self.role!r} is not a role ARN: use arn:aws:iam::{{account}}:role/NAME, and leave {{account}} "
-                "unchanged"
+                f"{self.role!r} is not a role ARN: use arn:aws:iam::{{account}}:role/NAME, and keep the "
+                "{account} placeholder as is"
             )
         if len(self.accounts) > 1 and "{account}" not in self.role:
             raise ValueError("multiple accounts require a role to assume in each: use arn:aws:iam::{account}:role/NAME")
@@ -238,7 +244,7 @@ class Aws(Section):
 class Toxiproxy(Section):
     """One or more toxiproxy servers."""
 
-    endpoints: Names = Field(default=(), description="URLs of the toxiproxy APIs. Required unless `embedded`.")
+    endpoints: Names = Field(default=(), description="URLs of the toxiproxy APIs. Required unless `embedded` is true.")
     opt_in: Patterns = Field(default=(), description="Names of the proxies that may be slowed down.")
     embedded: bool = Field(
         default=False, description="Use a built-in toxiproxy, which exists only while the command runs."
@@ -253,9 +259,7 @@ class Toxiproxy(Section):
     @model_validator(mode="after")
     def _check_keys(self) -> Toxiproxy:
         if bool(self.endpoints) == self.embedded:
-            raise ValueError(
-                'set either endpoints, for example endpoints: ["http://127.0.0.1:8474"], or embedded: true'
-            )
+            raise ValueError('set either `endpoints` (for example, ["http://127.0.0.1:8474"]) or `embedded: true`')
         return self
 
 
@@ -274,7 +278,7 @@ class Platforms(Section):
 
     @property
     def cluster_uid(self) -> str:
-        """Return the Kubernetes cluster's UID, or an empty string if no cluster is configured or it is embedded."""
+        """Return the Kubernetes cluster's UID, or an empty string if the cluster is simulated or not configured."""
         return self.kubernetes.cluster_uid if self.kubernetes and not self.kubernetes.embedded else ""
 
     @property
@@ -331,7 +335,7 @@ def _check_key(key: str) -> None:
 
 
 def check_image(image: str) -> None:
-    """Check that an image reference includes a version. Otherwise Kubernetes would run the latest image.
+    """Check that an image reference has a tag or digest. Without one, Kubernetes would run the latest image.
 
     Raises:
         ValueError: the reference is invalid. The message suggests a fix.

@@ -64,7 +64,7 @@ def _located(problems: Sequence[Problem]) -> LocatedError:
 
 
 def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") -> tuple[Any, Sequence[Problem]]:
-    """Create the plug-in with these arguments, and return it (or None) along with any problems.
+    """Create the plug-in with these arguments. Return the instance, or None if none was created, and any problems.
 
     A guard is not created here; only its parameter names are checked. If the guard later fails to load, it denies
     every fault. That is safer than rejecting the configuration, which would also prevent reverts.
@@ -166,7 +166,7 @@ def _check_platform(fault: str, on: str) -> Problem | None:
     fitting = [name for name, plugin in faults.items() if plugin.options.platform == on]
     return (
         fault,
-        f"{fault} requires {platform}, but this monkey is on {on}",
+        f"{fault} requires {platform}, but this monkey's platform is {on}",
         f"available: {', '.join(fitting) or 'none'}",
     )
 

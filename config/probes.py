@@ -89,7 +89,7 @@ def _parse_matcher(value: object) -> object:
 def _check_token(value: SecretStr) -> SecretStr:
     token = value.get_secret_value()
     if not token.isascii() or not token.isprintable() or " " in token:
-        raise ValueError("a token may contain only ASCII characters and no spaces (the value is not shown)")
+        raise ValueError("a token must contain only ASCII characters, without spaces (the value is not shown)")
     return value
 
 
@@ -111,7 +111,7 @@ def _check_headers(value: Mapping[str, SecretStr]) -> Mapping[str, SecretStr]:
 def login_mistakes(
     key: str, url: str, bearer: SecretStr, headers: Collection[str], sigv4: str = ""
 ) -> Iterator[tuple[str, str, str]]:
-    """Check that at most one of these settings sets the Authorization header.
+    """Yield an error if the settings specify conflicting ways to authenticate to a server.
 
     ``key`` is the configuration key that holds the server's URL.
     """
@@ -166,7 +166,7 @@ class ProbeSection(Section):
     insufficient_data: bool = Field(default=False, description="Treat an alarm with insufficient data as healthy.")
     http: Url | None = Field(default=None, shown=shown, description="URL that must respond.")
     status: Annotated[tuple[Status, ...], BeforeValidator(to_list)] = Field(
-        default=(200,), description="Healthy status code, or a list of them."
+        default=(200,), description="HTTP status code, or list of codes, to treat as healthy."
     )
     contains: str = Field(default="", description="Text that the response must contain.")
     node_pressure: bool = Field(
@@ -197,7 +197,7 @@ class ProbeSection(Section):
         description="Timeout for one check. Defaults to 2s, or 5s for CloudWatch.",
     )
     monkeys: Annotated[Names, Some] = Field(
-        default=(), description="Monkeys that this probe applies to. Defaults to all."
+        default=(), description="Monkeys that this probe applies to. Defaults to all monkeys."
     )
     held: bool = Field(
         default=True, description="Also check while a fault is active, and revert the fault if the probe fails."
@@ -207,7 +207,7 @@ class ProbeSection(Section):
     def _check_keys(self) -> ProbeSection:
         given = [kind for kind in self.KEYS if getattr(self, kind)]
         if len(given) != 1:
-            raise ValueError(f"specify exactly one of {', '.join(self.KEYS)}, not {' and '.join(given) or 'none'}")
+            raise ValueError(f"specify exactly one of {', '.join(self.KEYS)} (found {' and '.join(given) or 'none'})")
         kind = given[0]
         known = self.KEYS[kind] | self.FOR_ALL | {kind}
         unknown = sorted(self.model_fields_set - known)

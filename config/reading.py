@@ -106,7 +106,7 @@ def _unknown_keys(values: Mapping[str, Any], fields: Collection[FieldInfo]) -> d
 
 
 def _meant(key: str, fields: Collection[FieldInfo]) -> tuple[str, str]:
-    """Suggest a fix for an unknown key: either a similar key or, if the indentation is wrong, the right section."""
+    """Suggest a fix for an unknown key: a similar key or, if it is indented wrongly, the section it belongs in."""
     names = [field.alias for field in fields]
     for field in fields:
         for section in _sections_in(field.annotation):
@@ -131,7 +131,7 @@ def _refuse_contradiction(given: Sequence[tuple[str, Any]]) -> None:
     for alias, other in given[1:]:
         name, value = given[0]
         if other != value:
-            raise ValueError(f"its alias {alias} has a different value: keep {name}, and remove {alias}")
+            raise ValueError(f"this key and its alias {alias} have different values: keep {name}, and remove {alias}")
 
 
 def _read_key(kind: type[Section], name: str, value: Any, info: ValidationInfo) -> Any:
@@ -189,7 +189,7 @@ def _read_optional(parts: Sequence[Any], value: Any, vet: Vet) -> Any:
 
 def _read_list(parts: Sequence[Any], value: Any, vet: Vet) -> tuple[Any, ...]:
     if isinstance(value, Mapping):
-        raise WrongValue("must be a list: begin each entry with -")
+        raise WrongValue("must be a list: begin each entry with a dash (-)")
     if not isinstance(value, list | tuple):
         raise WrongValue("must be a list, such as [a, b]")
     return tuple(_read_all({f"[{number}]": item for number, item in enumerate(value)}, parts[0], vet).values())

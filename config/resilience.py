@@ -22,9 +22,9 @@ class ResilienceSection(Section):
     image: str = Field(
         default=_DEFAULT.image,
         min_length=1,
-        description="Image of the test pod's sidecar: any image with `python3`, version 3.9 or later.",
+        description="Image for the test pod's sidecar. Any image with `python3` (version 3.9 or later) works.",
     )
-    concurrent: int = Field(default=5, ge=1, le=1000, description="Maximum number of workloads tested at once.")
+    concurrent: int = Field(default=5, ge=1, le=1000, description="Maximum number of workloads to test in parallel.")
     timeout: Duration = Field(
         default=timedelta(minutes=20),
         ge=timedelta(minutes=1),
@@ -49,7 +49,9 @@ class ResilienceSection(Section):
         le=timedelta(minutes=30),
         description="How long requests may still fail after a dependency becomes available again.",
     )
-    external_hosts: Patterns = Field(default=(), description="Hosts outside the cluster that may be dependencies.")
+    external_hosts: Patterns = Field(
+        default=(), description="Hosts outside the cluster that may be treated as dependencies."
+    )
     cluster_domain: str = Field(
         default=_DEFAULT.cluster_domain,
         pattern=r"^[a-z0-9]([-a-z0-9.]{0,100}[a-z0-9])?$",

@@ -65,7 +65,7 @@ class ForeignLabel(Section):
     @model_validator(mode="after")
     def _check_key(self, info: ValidationInfo) -> ForeignLabel:
         if bool(self.label) == bool(self.annotation):
-            raise ValueError("specify exactly one of label and annotation, for example label: kube-monkey/enabled")
+            raise ValueError("specify exactly one of `label` and `annotation`, such as `label: kube-monkey/enabled`")
         word = "label" if self.label else "annotation"
         if not KEY.fullmatch(self.key):
             raise LocatedError(
@@ -92,7 +92,8 @@ class ForeignLabel(Section):
     def on_workload(self) -> bool:
         """Return whether the label counts only on workloads, as in kube-monkey.
 
-        A pod's copy of the label is ignored, because running pods keep the labels that they were created with.
+        A pod's copy of such a label is ignored, because running pods keep the labels that they were created with, even
+        after the workload opts out.
         """
         return self.label.startswith(KUBE_MONKEY_PREFIX)
 
@@ -147,13 +148,17 @@ class Quorum(Section):
 
     keep: Keep = Field(
         default=Amount(1),
-        description="Members that must stay ready: a number, or a percentage of the desired count, rounded up.",
+        description="How many members must stay ready: a number, or a percentage of the desired count (rounded up).",
     )
     spare_lone: bool = Field(default=True, description="Protect groups with a single member.")
     whole: bool = Field(default=True, description="Protect groups with a missing member or a rollout in progress.")
     pdb: bool = Field(default=True, description="Respect PodDisruptionBudgets, even when deleting pods.")
-    hpa: bool = Field(default=True, description="Keep at least a HorizontalPodAutoscaler's `minReplicas` pods ready.")
-    min_size: bool = Field(default=True, description="Keep MinSize instances in service in each Auto Scaling Group.")
+    hpa: bool = Field(
+        default=True, description="Keep at least `minReplicas` pods ready if a workload has a HorizontalPodAutoscaler."
+    )
+    min_size: bool = Field(
+        default=True, description="Keep at least `MinSize` instances in service in each Auto Scaling group."
+    )
     spare: Spare = optional_section("Members that are never stopped.")
 
     @property
@@ -177,7 +182,7 @@ class GuardPlugin(Section):
 def _check_protected(patterns: Names) -> Names:
     excluded = next((pattern for pattern in patterns if pattern.startswith("!")), "")
     if excluded:  # it might mean "none of these", or "all but these"
-        raise ValueError(f"{excluded} would protect nothing: list the namespaces to protect, without !")
+        raise ValueError(f"{excluded} would protect nothing: list the namespaces to protect, without the ! prefix")
     return patterns
 
 
@@ -194,7 +199,7 @@ def _check_policies(patterns: Names) -> Names:
 def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
     """Return the reason why a conformity rule cannot be used to block faults, and a suggestion."""
     if name in known:
-        return f"{name} reports missing or failed tests, so it cannot be used to deny faults", "remove it"
+        return f"{name} checks the results of past faults, so it cannot be used to deny faults", "remove it"
     return f"there is no rule {name}", suggest_or_list(name, known)
 
 
@@ -203,7 +208,7 @@ class Safety(Section):
 
     opt_in: OptIn = optional_section("Other tools' labels and annotations that count as opt-in.")
     blackouts: tuple[BlackoutSection, ...] = Field(
-        default=(), description="Windows in which no new fault starts and any active fault is reverted."
+        default=(), description="Time windows in which no new fault starts and any active fault is reverted."
     )
     budget: FleetBudget = optional_section("Fleet-wide fault limits.")
     min_age: Duration = Field(default=timedelta(0), description="Minimum age of a target.")
@@ -215,10 +220,12 @@ class Safety(Section):
         default=True,
         description="Protect pods that serve admission webhooks, API services or conversion webhooks.",
     )
-    allow_irreversible: Names = Field(default=(), description="Faults to allow even though they cannot be undone.")
+    allow_irreversible: Names = Field(
+        default=(), description="Faults to allow even though nothing undoes them or replaces what they destroy."
+    )
     quorum: Quorum = optional_section("How many members of a group must stay healthy.")
     max_stuck: int = Field(
-        default=3, ge=1, description="Block all new faults once this many faults cannot be reverted."
+        default=3, ge=1, description="Block all new faults while this many faults are stuck (cannot be reverted)."
     )
     recovery_limit: Duration = Field(
         default=timedelta(minutes=5),
@@ -229,7 +236,7 @@ class Safety(Section):
             "`simian analyse`."
         ),
     )
-    probes: tuple[ProbeSection, ...] = Field(default=(), description="Health checks before and during a fault.")
+    probes: tuple[ProbeSection, ...] = Field(default=(), description="Health checks to run before and during a fault.")
     conformity: Names = Field(
         default=(),
         examples=["[readiness-probe]"],

@@ -65,24 +65,25 @@ class Schedule(Section):
     """When a monkey runs. Set exactly one of every, cron, mtbf, after and manual."""
 
     every: Duration | None = Field(
-        default=None, description="Interval, counted from local midnight. Intervals over 1d must be whole days."
+        default=None,
+        description="Time between runs, counted from local midnight. Intervals over 1d must be whole days.",
     )
     cron: Annotated[Cron, BeforeValidator(_parse_cron)] | None = Field(
         default=None, description="Cron expression with five fields. Use names for weekdays, not numbers."
     )
     mtbf: Duration | None = Field(
-        default=None, description="Mean time between runs, in working days. At least 1d; needs `between`."
+        default=None, description="Mean time between runs, in working days. Must be at least 1d. Requires `between`."
     )
     after: Literal["rollout"] | None = Field(
         default=None,
-        description="`rollout`: run on a Deployment or StatefulSet after each new revision.",
+        description="Set to `rollout` to run on a Deployment or StatefulSet after each new revision.",
     )
     manual: bool = Field(default=False, description="Run only through `simian once` and game days.")
     rest: Duration = Field(
         default=timedelta(0),
         le=timedelta(days=1),
         description=(
-            "With `after`: how long a new revision must be stable before the run. "
+            "How long a new revision must be stable before the run. Used only with `after`. "
             "The wait is never shorter than `min_age`."
         ),
     )
@@ -105,16 +106,17 @@ class Schedule(Section):
         given += ["manual"] if self.manual else []
         if len(given) != 1:
             raise ValueError(
-                f"specify exactly one of every, cron, mtbf, after and manual, not {' and '.join(given) or 'none'}"
+                "specify exactly one of `every`, `cron`, `mtbf`, `after` and `manual` "
+                f"(found {' and '.join(given) or 'none'})"
             )
         if self.every is not None and self.every < timedelta(seconds=1):
-            raise ValueError("every must be at least 1s")
+            raise ValueError("`every` must be at least 1s")
         if self.every is not None and self.every > timedelta(days=1) and self.every % timedelta(days=1):
-            raise ValueError("every must be a whole number of days if it is longer than a day")
+            raise ValueError("`every` must be a whole number of days if it is longer than a day")
         if self.mtbf is not None and self.mtbf < timedelta(days=1):
-            raise ValueError("mtbf must be at least 1d; to run more often, use every")
+            raise ValueError("`mtbf` must be at least 1d; to run more often, use `every`")
         if self.mtbf is not None and (self.between is None or self.between.over_midnight):
-            raise ValueError('mtbf requires a window that does not cross midnight, for example between: "09:00-16:00"')
+            raise ValueError('`mtbf` requires a window that does not cross midnight, such as `between: "09:00-16:00"`')
         if self.mtbf is None and not self._ever_runs():
             why = (
                 "`every` is counted from midnight, and no run falls within the `between` window"
@@ -127,11 +129,11 @@ class Schedule(Section):
     @model_validator(mode="after")
     def _check_pause(self) -> Schedule:
         if self.after and self.jitter:
-            raise ValueError("jitter applies only to time-based schedules; to wait after a rollout, set rest: 5m")
+            raise ValueError("`jitter` applies only to time-based schedules; to wait after a rollout, set `rest: 5m`")
         if self.manual and (self.between or self.jitter):
-            raise ValueError("a manual monkey has no schedule: remove between and jitter, or use a blackout")
+            raise ValueError("a manual monkey has no schedule: remove `between` and `jitter`, or use a blackout")
         if self.rest and not self.after:
-            raise ValueError("`rest` is the wait after a rollout, so it requires after: rollout")
+            raise ValueError("`rest` is the wait after a rollout, so it requires `after: rollout`")
         return self
 
     def _ever_runs(self) -> bool:
@@ -148,11 +150,11 @@ class MonkeyEntry(Section):
     """One monkey with its targets, schedule and limits."""
 
     name: str = Field(
-        pattern=r"^[a-z0-9][a-z0-9-]{0,39}$", examples=["pods"], description="Name of this entry, unique in this file."
+        pattern=r"^[a-z0-9][a-z0-9-]{0,39}$", examples=["pods"], description="Name of this monkey. Must be unique."
     )
     use: str = Field(
         examples=["chaos"],
-        description="Kind of monkey: `chaos`, `latency`, `resilience`, `conformity`, or one from a plug-in.",
+        description="Kind of monkey: `chaos`, `latency`, `resilience`, `conformity`, or a kind added by a plug-in.",
     )
     on: Literal["kubernetes", "aws", "toxiproxy"] = Field(
         examples=["kubernetes"], description="Platform of the monkey's targets."
@@ -167,7 +169,9 @@ class MonkeyEntry(Section):
     )
     dry_run: bool = Field(default=False, description="Enable dry-run mode for this monkey only.")
     budget: MonkeyBudget = optional_section("Limits for this monkey, in addition to `safety.budget`.")
-    stages: Stages | None = Field(default=None, description="Start with a few targets, and select more as runs pass.")
+    stages: Stages | None = Field(
+        default=None, description="Start with a few targets, and widen the selection as runs succeed."
+    )
     segment: Segment | None = Field(default=None, description="Restrict this monkey to a subset of the targets.")
     approval: Approval | None = Field(
         default=None, description="Wait for a person's approval before each fault. Kubernetes only."
@@ -180,7 +184,7 @@ class MonkeyEntry(Section):
         description="How far in advance to notify owners of each run. Kubernetes only.",
     )
     each_group: EachGroup | None = Field(
-        default=None, description="How often each workload or Auto Scaling Group gets a fault."
+        default=None, description="How often to inject a fault into each workload or Auto Scaling group."
     )
     steady_state: tuple[SteadyStateSection, ...] = Field(
         default=(),
@@ -192,9 +196,9 @@ class MonkeyEntry(Section):
     traffic: bool = Field(
         default=False,
         description=(
-            "Send requests to the Service of each affected workload, and fail the run if they fail. The annotation "
-            "`simian-army/request` sets the path; without it, connections are opened but no request is sent. "
-            "Kubernetes only."
+            "Send requests to the Service of each affected workload, and fail the run if the requests fail. The "
+            "annotation `simian-army/request` sets the path. Without this annotation, connections are opened but no "
+            "request is sent. Kubernetes only."
         ),
     )
     judge: JudgeSection | None = Field(
@@ -227,16 +231,14 @@ class MonkeyEntry(Section):
         wrong += hold_mistakes(self.plugin.needs.faults if self.plugin else (), self.hold)
         if self.use == RESILIENCE:
             unused = sorted({"hold", "steady_state", "traffic", "judge", "stages", "announce"} & self.model_fields_set)
-            wrong += [
-                (key, "does not apply to a test pod", "remove it; configure tests in the `resilience` section")
-                for key in unused
-            ]
+            hint = "remove this key, and configure tests in the `resilience` section"
+            wrong += [(key, "does not apply to a test pod", hint) for key in unused]
         if self.traffic and self.on != "kubernetes":
             wrong.append(
                 (
                     "traffic",
                     f"traffic is supported only on kubernetes, not {self.on}",
-                    "use an http probe in steady_state",
+                    "use an `http` probe in `steady_state`",
                 )
             )
         if self.schedule.after and self.on != "kubernetes":
@@ -244,7 +246,7 @@ class MonkeyEntry(Section):
                 (
                     "schedule.after",
                     f"rollouts are supported only on kubernetes, not {self.on}",
-                    "use every, cron or mtbf",
+                    "use `every`, `cron` or `mtbf`",
                 )
             )
         if wrong:
@@ -258,7 +260,10 @@ class LeaderSection(Section):
     namespace: str = Field(
         default="",
         pattern=r"^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$",
-        description="Namespace of the Lease. Defaults to the agent's namespace; outside a cluster, no Lease is used.",
+        description=(
+            "Namespace of the Lease. Defaults to the agent's namespace. If this is not set and the agent runs outside "
+            "a cluster, no Lease is used."
+        ),
     )
     duration: Duration | None = Field(
         default=None,
@@ -295,32 +300,34 @@ class Settings(Section):
     )
     dry_run: bool = Field(
         default=True,
-        description="If `true`, select targets, run checks and log, but change nothing. If `false`, inject faults.",
+        description=(
+            "If `true`, select targets, run checks and log the results, but change nothing. If `false`, inject faults."
+        ),
     )
-    timezone: Zone = Field(default="UTC", description="IANA time zone of schedules, blackouts and working days.")
+    timezone: Zone = Field(default="UTC", description="IANA time zone for schedules, blackouts and working days.")
     ledger: SecretStr = Field(
         default=SecretStr("sqlite:///simian.db"),
         description="URL of the ledger: an SQLite file, relative to the configuration file, or a PostgreSQL database.",
     )
     key: SecretStr = Field(
         examples=["${file:simian.key}, with the output of `openssl rand -hex 32` in that file"],
-        description="Secret of at least 16 characters that signs marks, records and the ledger.",
+        description="Secret of at least 16 characters, used to sign marks, records and the ledger.",
     )
     seed: str = Field(default="", description="Seed for all random choices. Defaults to a value derived from `key`.")
     platforms: Platforms = Field(
         examples=["{kubernetes: {context: shop-eu}}"],
-        description="At least one platform. Embedded and real platforms cannot be mixed.",
+        description="Platforms to connect to. At least one is required. Embedded and real platforms cannot be mixed.",
     )
     safety: Safety = optional_section("Guard settings.")
     calendars: Mapping[str, tuple[BlackoutSection, ...]] = Field(
         default={},
         description="Named blackout windows, referenced by `safety.blackouts` and the label `simian-army/calendar`.",
     )
-    halt: HaltSection = optional_section("Halt sources other than `simian halt`.")
+    halt: HaltSection = optional_section("Ways to halt the fleet other than `simian halt`.")
     leader: LeaderSection = optional_section("Leader election.")
     observe: Observe = optional_section("The agent's metrics and health endpoint.")
     notices: tuple[NoticeSection, ...] = Field(default=(), description="Notifications.")
-    watchdog: WatchdogSection = optional_section("Storage for the watchdog's records.")
+    watchdog: WatchdogSection = optional_section("Where the watchdog stores its records.")
     monkeys: tuple[MonkeyEntry, ...] = Field(default=(), description="Faults, targets and schedules.")
     game_day_objects: GameDayObjects = optional_section("Monkeys and probes available to GameDay objects.")
     immune: Immune = optional_section("Watch the steady state after faults and rollouts, and respond to violations.")
@@ -366,7 +373,7 @@ class Settings(Section):
             for number, monkey in enumerate(self.monkeys)
             if monkey.on not in self.platforms.given
         ]
-        hint = "add `announced` to `on` in an entry of `notices`, for example on: [announced, stuck, halted, judged]"
+        hint = "add `announced` to the `on` list of a `notices` entry, as in `on: [announced, stuck, halted, judged]`"
         mistakes += [
             (f"monkeys[{number}].announce", "no entry of `notices` receives announcements", hint)
             for number, monkey in enumerate(self.monkeys)
@@ -409,10 +416,11 @@ class Settings(Section):
             raise LocatedError([("immune", "there is no steady state to watch after a rollout", hint)])
         if immune.after_fault and not has_steady_state:
             why = "no monkey has a steady state, so there is nothing to watch after a fault"
-            raise LocatedError([("immune.after_fault", why, "add steady_state to a monkey, or remove after_fault")])
+            hint = "add `steady_state` to a monkey, or remove `after_fault`"
+            raise LocatedError([("immune.after_fault", why, hint)])
         if self.immune.after_rollout and not self.platforms.kubernetes:
             raise LocatedError(
-                [("immune.after_rollout", "rollouts are supported only on kubernetes", "add platforms.kubernetes")]
+                [("immune.after_rollout", "rollouts are supported only on kubernetes", "add `platforms.kubernetes`")]
             )
         return self
 
@@ -429,10 +437,10 @@ class Settings(Section):
         needed, duration = self.leader.shortest(request), self.leader.duration
         mistakes = []
         if duration and duration.total_seconds() < needed:
-            why = f"a request may take {request:g} s, and the lease must last longer than that"
+            why = f"a request may take up to {request:g}s, and the lease must last longer than that"
             mistakes.append(("leader.duration", why, f"use {math.ceil(needed)}s or more, or remove the key"))
         if needed > LONGEST_LEASE.total_seconds():
-            why = f"a request may take {request:g} s, which would require a lease longer than the limit of one minute"
+            why = f"a request may take up to {request:g}s, which would require a lease longer than the one-minute limit"
             mistakes.append(("platforms", why, "set a shorter timeout for each platform"))
         if not self.platforms.kubernetes or self.platforms.embedded:
             namespaces = (
@@ -440,7 +448,7 @@ class Settings(Section):
                 ("halt", self.halt.namespace, "the halt ConfigMap requires"),
                 ("watchdog", self.watchdog.namespace, "the watchdog's Secrets require"),
             )
-            hint = "add platforms.kubernetes with a context, or remove this key"
+            hint = "add `platforms.kubernetes` with a context, or remove this key"
             mistakes += [
                 (f"{section}.namespace", f"{needs} a Kubernetes cluster that is not embedded", hint)
                 for section, namespace, needs in namespaces

@@ -55,20 +55,21 @@ def check_selectors(loaded: LoadedConfig, entries: Mapping[str, ConfiguredMonkey
         ]
         if not_on_nodes and section.on == PLATFORM:
             key = f"monkeys[{number}].select.{'nodes' if section.select.nodes else 'zones'}"
-            hint = "select it with labels, names or namespaces"
+            hint = "use `labels`, `names` or `namespaces` instead"
             mistakes.append(loaded.mistake(key, f"a {not_on_nodes[0]} does not run on a node", hint))
         if any(selector.kind == NODE for selector in selectors) and NO_SCOPE not in Scopes(
             (section.select.namespaces,)
         ):
             key = f"monkeys[{number}].select.namespaces"
             problem = "nodes are not namespaced, so this would select all nodes"
-            hint = "select nodes with labels, names or zones, in a separate monkey"
+            hint = "use a separate monkey that selects nodes with `labels`, `names` or `zones`"
             mistakes.append(loaded.mistake(key, problem, hint))
         if section.schedule.after and selectors and not any(selector.kind in ROLLED_OUT for selector in selectors):
             problem = (
                 f"a {selectors[0].kind} does not belong to a Deployment or StatefulSet, so the monkey would never run"
             )
-            mistakes.append(loaded.mistake(f"monkeys[{number}].schedule.after", problem, "use every, cron or mtbf"))
+            hint = "use `every`, `cron` or `mtbf`"
+            mistakes.append(loaded.mistake(f"monkeys[{number}].schedule.after", problem, hint))
         if section.announce and section.name in entries and not entries[section.name].monkey.needs.faults:
             problem = f"{section.use} injects no faults, so there is nothing to announce"
             mistakes.append(loaded.mistake(f"monkeys[{number}].announce", problem, "remove it"))

@@ -75,7 +75,7 @@ class SteadyStateSection(ProbeSection):
         le=100,
         description=(
             "For `http`, how many requests to send per second (2 to 100) in the 30 s after each injection or revert. "
-            "With 0, one request is sent every 2 s throughout."
+            "If set to 0, one request is sent every 2 s throughout the run."
         ),
     )
     recovers_within: Duration | None = Field(
@@ -88,7 +88,8 @@ class SteadyStateSection(ProbeSection):
         ),
     )
     tolerated: bool = Field(
-        default=False, description="If true, the probe is recorded, but it cannot end the fault or fail the run."
+        default=False,
+        description="If true, the probe's results are recorded, but they cannot end the fault or fail the run.",
     )
 
     @property
@@ -100,7 +101,7 @@ class SteadyStateSection(ProbeSection):
 
     @property
     def keys_for_target(self) -> list[str]:
-        """Return the keys that depend on the fault's target, such as a query with placeholders."""
+        """Return this probe's keys that depend on the fault's target, such as a query with placeholders."""
         queries = {"query": [self.query] if self.query else [], "matchers": self.matchers}
         found = [key for key, texts in queries.items() if any(text.names for text in texts)]
         return [*found, *(["node_pressure"] if self.node_pressure else [])]
@@ -112,4 +113,4 @@ class SteadyStateSection(ProbeSection):
         if kind == "http" and self.within and self.within > LONGEST_PAGE:
             yield "within", "must be at most 10s for an http probe", "use a setting such as within: 500ms"
         if self.rate == 1:
-            yield "rate", "1 request per second is too few to detect 3 failures within 2 s", "use 2 or more, or 0"
+            yield "rate", "1 request per second is too slow to detect 3 failures within 2 s", "use 2 or more, or 0"

@@ -42,7 +42,7 @@ def _error(message: str, near: str) -> LocatedError:
 
 
 def _most_similar(value: str) -> str:
-    """Return the most similar zone, allowing for a bare city name, spaces or lower case."""
+    """Return the time zone most similar to ``value``, which may be just a city name, in any case or with spaces."""
     wanted = value.strip().replace(" ", "_").casefold()
     known = sorted(name for name in available_timezones() if name.partition("/")[0] not in NOWHERE)
     by_name = {name.casefold(): name for name in known}

@@ -46,7 +46,7 @@ class _Loader(yaml.SafeLoader):
             raise yaml.MarkedYAMLError(problem="lists or sections are nested too deeply", problem_mark=event.start_mark)
         self.count += 1
         if self.count > MOST_VALUES:
-            problem = f"too large for a configuration: more than {MOST_VALUES} keys and values"
+            problem = f"the file is too large (more than {MOST_VALUES} keys and values)"
             raise yaml.MarkedYAMLError(problem=problem, problem_mark=event.start_mark)
         self.depth += 1
         node = super().compose_node(parent, index)
@@ -62,11 +62,11 @@ _Loader.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile(r"^(?:true|fa
 _Loader.add_implicit_resolver("tag:yaml.org,2002:int", re.compile(r"^-?(?:0|[1-9][0-9]{0,17})$"), list("-0123456789"))
 _Loader.add_implicit_resolver("tag:yaml.org,2002:float", re.compile(r"^-?[0-9]{1,18}\.[0-9]+$"), list("-0123456789"))
 
-_QUOTED = "put text that begins with one of * & ! % @ ` in quotes"
+_QUOTED = "quote any text that begins with any of these characters: * & ! % @ `"
 _COLON = "write keys and values as KEY: VALUE, with a space after the colon"
 _FIXES = (
     (r"'\t'", "use spaces, not tabs"),
-    ("'`'", "remove the Markdown fence ```, or put the text in quotes"),
+    ("'`'", "remove the Markdown code fence (```), or put the text in quotes"),
     ("end of stream", "a quote is opened here and never closed"),
     ("stream end", "a bracket is opened here and never closed, or text that begins with ! is not quoted"),
     ("cannot start any token", _QUOTED),
@@ -77,7 +77,7 @@ _FIXES = (
     ("expected ':'", _COLON),
     ("<document start>", _COLON),
     ("mapping values", "quote any text that contains a colon, or add the missing colon or space on the line above"),
-    ("another document", "keep only one document: --- starts a new one"),
+    ("another document", "keep only one YAML document in the file (--- starts a new document)"),
     ("block end", "indent this line to match the lines around it"),
 )
 """Advice for parser errors, keyed by a substring of the parser's message."""
@@ -100,7 +100,8 @@ def read(path: Path, how_to_write: str = HOW_TO_WRITE) -> str:
     """
     try:
         if path.stat().st_size > LARGEST:
-            raise _error(path, 0, f"larger than {LARGEST // 1024} KiB, too large for a configuration: check the path")
+            problem = f"the file is larger than {LARGEST // 1024} KiB, the limit for a configuration: check the path"
+            raise _error(path, 0, problem)
         return decode(path.read_bytes())
     except FileNotFoundError as error:
         raise _error(path, 0, "there is no such file", how_to_write) from error
@@ -157,9 +158,9 @@ def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
     line = mark.line + 1 if mark else 0
     fix = next((fix for part, fix in _FIXES if part in problem), "")
     if opened and "expected ','" in problem:
-        fix = f"add a comma, or close the bracket that is opened on line {opened.line + 1}"
+        fix = f"add a comma, or close the bracket opened on line {opened.line + 1}"
     if any(map(_INVISIBLE.search, text.splitlines()[max(0, line - 2) : line])):
-        fix = "retype this line and the one above: they contain an invisible character"
+        fix = "retype this line and the one above, because one of them contains an invisible character"
     return _error(path, line, f"invalid YAML: {problem}", fix)
 
 
@@ -187,13 +188,14 @@ class _Reader:
         if _NO_TEXT.search(node.value):
             self._refuse(node, where, "contains a control character", "remove the escape sequence")
         if node.style is None and node.value[:1] in _TYPOGRAPHIC_QUOTES:
-            self._refuse(node, where, f"{node.value[0]} is not a YAML quote, and would be part of the text", 'use "')
+            problem = f"{node.value[0]} is not a YAML quotation mark, so it would become part of the text"
+            self._refuse(node, where, problem, 'use straight quotes (")')
 
     def _read_keys(self, node: yaml.MappingNode, where: str) -> None:
         known = set[str]()
         for key, value in node.value:
             if not isinstance(key, yaml.ScalarNode):
-                self._refuse(key, where, "a key must be a plain string", "put text that begins with { or [ in quotes")
+                self._refuse(key, where, "a key must be a plain string", "quote any text that begins with { or [")
                 continue
             if not key.value.isprintable():
                 self._refuse(key, where, "a key must be a plain string", "remove the invisible character from the key")
@@ -223,5 +225,5 @@ class _Plain(yaml.SafeDumper):
 
 
 def documents(objects: Sequence[Mapping[str, Any]]) -> str:
-    """Return the objects as YAML documents."""
+    """Serialise the objects as YAML, with one document for each object."""
     return yaml.dump_all(objects, Dumper=_Plain, sort_keys=False, explicit_start=True, allow_unicode=True)

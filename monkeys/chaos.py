@@ -59,11 +59,11 @@ class ChaosMonkey:
     ) -> None:
         if faults is not None and (fault is not None or params):
             other = "params" if fault is None else "fault"
-            raise ValueError(f"faults: cannot be combined with {other}; move {other} into the list of faults")
+            raise ValueError(f"faults: cannot be combined with `{other}`; move `{other}` into the `faults` list")
         if labels not in ("", KUBE_MONKEY):
-            raise ValueError(f"labels: {labels!r} is not supported; the only value is {KUBE_MONKEY}")
+            raise ValueError(f"labels: {labels!r} is not supported; the only valid value is {KUBE_MONKEY}")
         if labels and mode != DEFAULT_MODE:
-            raise ValueError(f"labels: cannot be combined with mode, because the {KUBE_MONKEY} labels set the mode")
+            raise ValueError(f"labels: cannot be combined with `mode`, because the {KUBE_MONKEY} labels set the mode")
         if faults is None:
             name = parse_fault_name("fault", DEFAULT_FAULT if fault is None else fault)
             self._faults: tuple[WeightedFault, ...] = (

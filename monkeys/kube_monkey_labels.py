@@ -57,7 +57,10 @@ def pace_from_labels(members: Sequence[Target]) -> LabelledPace | str:
     if problem or not answers:
         return problem or "the group has no members"
     if len(answers) > 1:
-        return f"the group's members disagree on {MTBF}, {MODE} or {VALUE}; set these labels only on the workload"
+        return (
+            f"the group's members have different values for {MTBF}, {MODE} or {VALUE}; set these labels only on the "
+            "workload"
+        )
     return answers[0]
 
 
@@ -96,10 +99,12 @@ def _on_same_object(mtbf: LabelValue | None, target: Target, key: str) -> LabelV
 @lru_cache(maxsize=4096)
 def _parse(mtbf: LabelValue | None, mode: LabelValue | None, value: LabelValue | None) -> LabelledPace | str:
     if mtbf is None:
-        return f"no label {MTBF} on the pod or its workload; add one, such as 2 (days), 4h or 20m"
+        return f"no label {MTBF} on the pod or its workload; add it with a value such as 2 (days), 4h or 20m"
     match = _MTBF.fullmatch(mtbf.value)
     if match is None:
-        return f"{MTBF}={mtbf.value} on {mtbf.place} is not a duration: use a value such as 2 (days), 3d, 4h or 20m"
+        return (
+            f"{MTBF}={mtbf.value} on {mtbf.place} is not a valid duration; use a value such as 2 (days), 3d, 4h or 20m"
+        )
     kill_mode = _parse_kill_mode(mode, value)
     if isinstance(kill_mode, str):
         return kill_mode
@@ -116,7 +121,7 @@ def _parse_kill_mode(mode: LabelValue | None, value: LabelValue | None) -> tuple
         return f"{MODE}={mode.value} on {mode.place} is not one of {', '.join((*HIGHEST_VALUE, KILL_ALL))}"
     highest = HIGHEST_VALUE[mode.value]
     if value is None:
-        return f"no label {VALUE}, which {MODE}={mode.value} requires: set it to a whole number from 1 to {highest}"
+        return f"{MODE}={mode.value} requires the label {VALUE}; set it to a whole number from 1 to {highest}"
     if not _NUMBER.fullmatch(value.value) or int(value.value) > highest:
         return f"{VALUE}={value.value} on {value.place} is not a whole number from 1 to {highest} (mode {mode.value})"
     return mode.value, int(value.value)

@@ -30,7 +30,7 @@ class ResilienceMonkey:
 
     @classmethod
     def by_hand(cls, params: dict[str, Any]) -> ResilienceMonkey:
-        """Return a monkey for a manual `simian test`, which may set any parameter of the test."""
+        """Return a monkey for a manual `simian test` command, which may set any of the test's parameters."""
         monkey = cls()
         monkey.params = params
         return monkey

@@ -24,7 +24,7 @@ from simian_army.scheduler.calendars.blackout_windows import (
     free_from_all,
 )
 
-UNREADABLE = Fix("other", "make the calendar readable; an unreadable calendar counts as a blackout")
+UNREADABLE = Fix("other", "make sure that the calendar can be read; until then, it counts as a blackout")
 
 
 class BlackoutGuard(Value):

@@ -11,6 +11,7 @@ from simian_army.core.model import Fix, Target, Verdict
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
 from simian_army.core.targets import is_harmed
+from simian_army.core.text import counted
 from simian_army.core.values import Value, replace
 from simian_army.safety.opt_in import ForeignLabel, consent
 from simian_army.safety.protected import protection
@@ -57,8 +58,10 @@ class BlastRadiusGuard(Value):
             return Verdict(self.name, allowed=True, reason=f"all {len(harmed)} other affected targets have opted in")
         refusals.sort(key=lambda refusal: refusal[1].guard != "protected")  # protected first: no label can fix that
         (first, verdict), rest = refusals[0], [other for other, _ in refusals[1:]]
-        count = f"the fault also affects {len(harmed)} other targets, and {len(refusals)} of them did not opt in"
-        reason = f"{count}: {first}: {verdict.reason}{f'; and {_summary(rest)}' if rest else ''}"
+        count = (
+            f"the fault also affects {counted(len(harmed), 'other target')}, and {len(refusals)} of them did not opt in"
+        )
+        reason = f"{count}, namely {first}: {verdict.reason}{f'; and {_summary(rest)}' if rest else ''}"
         fix = CHOOSE_ANOTHER if verdict.guard == "protected" else _fix_for(scene.fault.target, refusals)
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 
@@ -96,5 +99,5 @@ def _summary(others: Sequence[Target]) -> str:
     """List the targets by workload, for example ``6 more, from shop/Deployment/cart, shop/Deployment/web``."""
     workloads = list(dict.fromkeys(other.group or str(other) for other in others))
     unnamed = len(workloads) - LISTED
-    named = ", ".join(workloads[:LISTED]) + (f" and {unnamed} other workloads" if unnamed > 0 else "")
+    named = ", ".join(workloads[:LISTED]) + (f" and {counted(unnamed, 'other workload')}" if unnamed > 0 else "")
     return f"{len(others)} more, from {named}"

@@ -99,9 +99,9 @@ class BudgetGuard(Value):
 
 
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Suggest waiting until an active fault ends, if a limit has been reached and has no other fix.
+    """Suggest waiting until an active fault ends, if any limit that has been reached has no fix of its own.
 
-    Also suggest raising such limits, unless one of them is ``per_group`` or ``max_percent``.
+    Also suggest raising those limits, unless one of them is ``per_group`` or ``max_percent``.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -170,8 +170,8 @@ class Count(NamedTuple):
 class BudgetCounter(Value):
     """Evaluates one budget for one target.
 
-    ``spent`` holds the faults that count against the budget. ``whose`` is the prefix for limit names in a monkey's own
-    budget.
+    ``spent`` holds the faults that count against the budget. For a monkey's own budget, ``whose`` is the prefix that is
+    added to the names of its limits.
     """
 
     limits: Limits
@@ -266,7 +266,7 @@ class BudgetCounter(Value):
         if places is None:
             fix = f"remove {name}"
             if target.platform == "kubernetes" and kind in LABELS:
-                fix = f"add the label {LABELS[kind]} to its node and allow the agent to list nodes, or {fix}"
+                fix = f"add the label {LABELS[kind]} to the target's node and allow the agent to list nodes, or {fix}"
             return self._result(name, f"the {kind} of {target} is unknown", room=False, fix=fix)
         if not places:
             return self._not_applicable(name, kind)
@@ -285,7 +285,7 @@ class BudgetCounter(Value):
         # Count targets rather than faults: a member is unavailable only once, however many faults it has.
         others = {attempt.target for attempt in faults} - {self.scene.fault.target.id}
         most = size * percent // 100
-        share = f"{percent} % of {self._members(size, where)} allows {_faults(most)} at a time"
+        share = f"{percent}% of {self._members(size, where)} allows {_faults(most)} at a time"
         text = f"{share}, and {_others(len(others))} active" if most else share
         count = self._result(name, text, room=len(others) < most)
         return count if most else count._replace(fix=self._share_fix(name, percent, size))
@@ -311,7 +311,7 @@ class BudgetCounter(Value):
         affected = health.wanted if scene.most_unavailable is None else scene.most_unavailable
         others, most = {attempt.target for attempt in faults} - {target.id}, health.wanted * percent // 100
         members = self._members(health.wanted, where)
-        text = f"{percent} % of {members} allows {_faults(most)} at a time; this fault stops {affected}"
+        text = f"{percent}% of {members} allows {_faults(most)} at a time; this fault stops {affected}"
         count = self._result(name, f"{text}, and {_others(len(others))} active", room=len(others) + affected <= most)
         fewer = Fix("other", f"configure the fault to stop at most {self._members(most, where)} at a time")
         fix = fewer if most else self._share_fix(name, percent, health.wanted)
@@ -329,7 +329,10 @@ class BudgetCounter(Value):
         return f"{number} {place}" if place.is_named else number
 
     def _share_fix(self, name: str, percent: int, size: int) -> Fix:
-        """Return the fix for a percentage limit that rounds down to zero faults: add members, or raise a limit of 0."""
+        """Return the fix for a percentage limit that rounds down to zero faults.
+
+        The fix is to add members or, if the limit is 0%, to raise the limit.
+        """
         if not percent:
             return Fix("setting", f"raise {name}: a limit of 0 allows no faults", name)
         # Ceiling division: the smallest group in which this percentage amounts to one member.
@@ -345,7 +348,7 @@ class BudgetCounter(Value):
             return
         refusals = [refusal for group in sorted(groups) for refusal in self._refuse(group, groups[group], percent)]
         reasons = [refusal.reason for refusal in refusals]
-        text = join_first(reasons, LISTED, "; ") or f"the fault stops at most {percent} % of each group"
+        text = join_first(reasons, LISTED, "; ") or f"the fault stops at most {percent}% of each group"
         count = self._result("max_percent", text, room=not refusals)
         yield count._replace(fix=join_fixes([refusal.fix for refusal in refusals]))
 
@@ -372,7 +375,7 @@ class BudgetCounter(Value):
         else:
             open_faults = f", {_others(others)} active there" if others else ""
             stops = f"this fault stops {stopped} of {size} {noun} of {group}"
-            yield Refusal(f"{stops}{open_faults}, and the limit of {percent} % allows only {most}", fix)
+            yield Refusal(f"{stops}{open_faults}, and the limit of {percent}% allows only {most}", fix)
 
     def _count_namespace_share(self, percent: int) -> Count:
         target, name = self.scene.fault.target, "max_percent_namespace"
@@ -388,7 +391,8 @@ class BudgetCounter(Value):
         faults, where = in_group(self.scene, self.spent), in_place(target)
         length = span(cooldown) if isinstance(cooldown, timedelta) else str(cooldown)
         if not faults:
-            return self._result("cooldown", f"no earlier fault {where}, and the cooldown is {length}", room=True)
+            text = f"there was no earlier fault {where}, and the cooldown is {length}"
+            return self._result("cooldown", text, room=True)
         last = max(attempt.at for attempt in faults)
         end = self.week.end_of_gap(last, cooldown)
         text = f"the last fault {where} started {span(now - last)} ago, and the cooldown is {length}"
@@ -447,7 +451,7 @@ class Place(Value):
 
 
 def in_place(target: Target) -> Place:
-    """Return ``in shop/Deployment/web``, or ``among the nodes here`` for a target without a group."""
+    """Return a phrase such as ``in shop/Deployment/web``, or ``among the nodes here`` if the target has no group."""
     if _has_group(target):
         return Place(f"in {target.group}")
     return Place(f"among the {plural(target.kind)} here", is_named=False)

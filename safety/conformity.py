@@ -35,8 +35,8 @@ class RuleChecker(Value):
 class ConformityGuard(Value):
     """Deny faults on workloads that break a rule named in `safety.conformity`.
 
-    A workload or fact that cannot be read counts as a violation. ``checkers`` holds one checker per platform. Workloads
-    of a kind that the checker does not cover are allowed.
+    A workload or fact that cannot be read counts as a violation. ``checkers`` holds one checker per platform. Faults
+    are allowed on workload kinds that the checker does not cover.
     """
 
     name: ClassVar[str] = "conformity"

@@ -10,7 +10,7 @@ from simian_army.core.values import Value
 
 FIX = Fix("other", "manage the pod with a controller that will replace it, such as a Deployment")
 NOT_A_POD = Verdict("controlled", allowed=True, reason="not applicable: the target is not a pod")
-REPLACED = Verdict("controlled", allowed=True, reason="a controller owns the pod and replaces it")
+REPLACED = Verdict("controlled", allowed=True, reason="a controller owns the pod and will replace it")
 BARE = Verdict("controlled", allowed=False, reason="no controller owns the pod, so nothing would replace it", fix=FIX)
 STATIC = Verdict(
     "controlled", allowed=False, reason="the pod is a static pod, owned by its node and not by a controller", fix=FIX

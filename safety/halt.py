@@ -30,8 +30,8 @@ class HaltGuard(Value):
         if halt is None:
             return NOT_HALTED
         if halt.doubt:  # a halt source is unreadable; ``ends`` is the command that lifts any halt set there
-            lift = f"if it holds a halt that is no longer needed, lift that halt with {halt.ends}"
-            fix = Fix("other", f"make the halt source readable or, {lift}")
+            lift = f"If the source holds a halt that is no longer needed, lift the halt with {halt.ends}"
+            fix = Fix("other", f"make sure that the halt source can be read. {lift}")
             code, reason = Code.HALT_UNKNOWN, halt.reason
         else:
             fix = Fix("other", f"once the problem that led to the halt is resolved, {halt.ends}")

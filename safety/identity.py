@@ -44,7 +44,7 @@ class IdentityGuard(Value):
         """Compare the platform's identity with the configuration.
 
         A denial is final (no other target is tried), because all targets in a run share one platform. The exception is
-        a denial because of the region, which can differ between targets.
+        a denial based on the region, since targets can be in different regions.
         """
         identity, platform = scene.identity, scene.fault.target.platform
         if identity is None:

@@ -12,7 +12,7 @@ workload or namespace. ``<use>`` is the kind of monkey, such as ``chaos``, and `
 A fault kind with ``own_opt_in`` is allowed only by ``simian-army/<use>.<fault>``; the other labels can only deny it.
 
 ``simian-army/opt-out`` denies the fault at any level. So does a level that cannot be read, since it might carry that
-label. One of our labels that is misspelled (``simian-army/optOut``) or written as an annotation may be an attempt to
+label. A Simian Army label that is misspelled (``simian-army/optOut``) or written as an annotation may be an attempt to
 forbid faults, so it can deny a fault but never allow one.
 """
 
@@ -48,7 +48,7 @@ NO_WORKLOAD = frozenset({"Namespace", "ReplicaSet"})  # a ReplicaSet has the sam
 
 
 class ForeignLabel(Value):
-    """Another tool's label, which allows ``faults`` if it is set to ``value`` and denies them otherwise.
+    """Another tool's label, which allows ``faults`` when set to ``value`` and denies them when set to anything else.
 
     ``annotation`` means that the key is a Kubernetes annotation. ``on_workload`` means that the label counts only on
     workloads, not on their pods.
@@ -82,7 +82,7 @@ class ConsentKeys(Value):
 
 
 class LevelConsent(Value):
-    """The opt-in decision of one object (the target, an owner or the namespace), and the label that caused it.
+    """The opt-in decision for one object (the target, an owner or the namespace), and the label that determined it.
 
     ``key`` is the label to enable in order to fix a denial.
     """
@@ -97,7 +97,7 @@ class LevelConsent(Value):
 def consent(use: str, fault: str, target: Target, also: tuple[ForeignLabel, ...] = (), *, own: bool = False) -> Verdict:
     """Return a verdict on whether ``target`` has opted in to ``fault`` for the kind of monkey given by ``use``.
 
-    The verdict names the object whose label decided it, such as the workload or the namespace.
+    The verdict names the object whose label determined the result, such as the workload or the namespace.
 
     A node needs no label, because its pods must opt in instead. ``also`` lists other tools' labels that count. If
     ``own`` is true, only the fault-specific label allows the fault.
@@ -192,7 +192,7 @@ def _label_meant(key: str, use: str, fault: str) -> str:
 
 
 def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, ForeignLabel]) -> LevelConsent | None:
-    """Return the opt-in decision of one object's labels, ignoring opt-out, or None if no label is relevant."""
+    """Decide the opt-in from one object's labels, ignoring the opt-out label. Return None if no label is relevant."""
     value = labels.get(keys.use)
     if value is not None and value != "enabled":
         return LevelConsent(False, keys.use, value, _explain_value(value), keys.use)  # noqa: FBT003 - built 10,000 times a run
@@ -212,7 +212,7 @@ def _only_own(decision: LevelConsent, key: str) -> LevelConsent:
     """Turn an opt-in into a denial unless it comes from the fault-specific label ``key``."""
     if not decision.allowed or decision.label == key:
         return decision
-    why = f" is not enough: this fault requires its own opt-in, {key}=enabled"
+    why = f" is not enough: this fault requires its own opt-in, so set {key}=enabled"
     return replace(decision, allowed=False, why=why, key=key)
 
 
@@ -273,7 +273,7 @@ def _opted_out(value: str, kind: str, name: str) -> Verdict:
 
 def _ask_owner(change: str, kind: str, name: str) -> Fix:
     """Suggest asking the target's owner. No command is offered, because the owner excluded the target on purpose."""
-    return Fix("other", f"the owner excluded this target: ask them before you {change} {_where(kind, name)}")
+    return Fix("other", f"the target's owner excluded it: ask the owner before you {change} {_where(kind, name)}")
 
 
 def _where(kind: str, name: str) -> str:
@@ -282,7 +282,7 @@ def _where(kind: str, name: str) -> str:
 
 @lru_cache(maxsize=4096)
 def _unreadable(kind: str, name: str) -> Verdict:
-    reason = f"the labels of {kind} {name} cannot be read, and may include {OPT_OUT}"
+    reason = f"the labels of {kind} {name} cannot be read, and they may include {OPT_OUT}"
     return Verdict(GUARD, allowed=False, reason=reason, fix=Fix("other", f"allow the agent to read {kind} {name}"))
 
 
@@ -308,7 +308,8 @@ class OptInGuard(Value):
 
     ``by_name`` maps each platform whose targets have no labels to the name patterns that opt them in (shell-style
     ``*``; a leading ``!`` excludes). ``also`` lists other tools' labels that count. ``own`` maps each fault kind to
-    whether it requires its own opt-in; on a platform without labels, that means listing the target's exact name.
+    whether it requires its own opt-in; on a platform without labels, such a fault requires the target's exact name to
+    be listed.
     """
 
     name: ClassVar[str] = GUARD
@@ -354,7 +355,7 @@ def _consent_by_name(platform: str, name: str, patterns: tuple[str, ...], *, own
         return Verdict(GUARD, allowed=False, reason=f"{name} is excluded by {excluding} in {key}", fix=fix)
     matching = next((pattern for pattern in patterns if pattern[:1] != "!" and fnmatchcase(name, pattern)), "")
     if matching and own and name not in patterns:
-        reason = f"{matching} in {key} is not enough: this fault requires its own opt-in, the exact name {name}"
+        reason = f"{matching} in {key} is not enough: this fault requires its own opt-in, so list {name} by name"
         return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
     if matching:
         return Verdict(GUARD, allowed=True, reason=f"{name} matches {matching} in {key}")

@@ -44,7 +44,7 @@ class PoliciesGuard(Value):
         """Check the target and everything else that the fault harms."""
         target = scene.fault.target
         if target.platform != "kubernetes":
-            return Verdict(self.name, allowed=True, reason="not applicable: there are no policy reports")
+            return Verdict(self.name, allowed=True, reason="not applicable: only Kubernetes has policy reports")
         harmed = [target, *(other for other in scene.blast_radius or () if is_harmed(other))]
         namespaces = dict.fromkeys(member.scope for member in harmed if member.scope)
         try:
@@ -53,7 +53,8 @@ class PoliciesGuard(Value):
             return Verdict(self.name, allowed=False, reason=f"policy reports cannot be read: {error}", fix=UNREADABLE)
         broken = [_describe(violation) for violation in _about(harmed, list(found))]
         if not broken:
-            return Verdict(self.name, allowed=True, reason="no policy report shows a violation of safety.policies")
+            reason = "no policy report shows a violation of a policy listed in safety.policies"
+            return Verdict(self.name, allowed=True, reason=reason)
         return Verdict(self.name, allowed=False, reason=join_first(broken, LISTED, "; "), fix=FIX)
 
 
@@ -85,7 +86,10 @@ def _with_owners(target: Target) -> Iterator[tuple[str, str]]:
 
 
 def _possible_makers(name: str) -> Iterator[str]:
-    """Yield the possible owners of a generated name: ``web-5d9f7c`` and ``web`` for the pod ``web-5d9f7c-x2k4z``."""
+    """Yield the names of an object's possible owners, based on its generated name.
+
+    For the pod ``web-5d9f7c-x2k4z``, these are ``web-5d9f7c`` and ``web``.
+    """
     while found := GENERATED.fullmatch(name):
         name = found[1]
         yield name

@@ -55,7 +55,9 @@ def _matches_nothing(_: object) -> bool:
 
 
 class SparedMembers(Value):
-    """The members that are never stopped: those whose labels match ``query``, and the first pod of a StatefulSet.
+    """The group members that faults must never stop.
+
+    These are the members whose labels match ``query`` and, if ``ordinal_zero`` is true, the first pod of a StatefulSet.
 
     ``leads`` is the compiled query. An empty query matches nothing.
     """
@@ -66,7 +68,7 @@ class SparedMembers(Value):
 
     @classmethod
     def of(cls, query: str, *, ordinal_zero: bool) -> Self:
-        """Parse the label query that selects the members which faults must never stop.
+        """Parse the label query that selects the spared members, which faults must never stop.
 
         Raises:
             ValueError: the query is not a valid label selector.
@@ -74,7 +76,7 @@ class SparedMembers(Value):
         return cls(query, ordinal_zero, compile_query(query) if query.strip() else _matches_nothing)
 
     def why(self, target: Target, health: Health | None = None) -> str:
-        """Explain why faults must never stop this target, or return an empty string if they may.
+        """Explain why faults must never stop this target, or return an empty string if they may stop it.
 
         ``health`` supplies the ordinal of a StatefulSet's first pod.
         """
@@ -200,8 +202,8 @@ class QuorumGuard(Value):
     def _open_faults(self, scene: Scene, group: str) -> frozenset[str]:
         """Return the IDs of the group's members that active faults have stopped.
 
-        An unknown fault kind is assumed to stop its target. A fault that stops the workloads it affects, such as a node
-        drain, does not count as stopping its own target.
+        An unknown fault kind is assumed to stop its target. A fault such as a node drain, which stops the workloads
+        that it affects, does not count as stopping its own target.
         """
         faults = [
             attempt for attempt in scene.recent if attempt.open and attempt.group == group and attempt.kind != TEST_POD
@@ -210,7 +212,7 @@ class QuorumGuard(Value):
         return frozenset(target for target, what in stopped if what not in (NOBODY, BLAST_RADIUS))
 
     def _just_begun(self, scene: Scene) -> list[Refusal]:
-        """Return a refusal for each fault that is still being injected and stops other targets, such as a node drain.
+        """Return a refusal for each fault, such as a node drain, that stops other targets and is still being injected.
 
         The groups' health does not reflect such a fault yet.
         """
@@ -241,7 +243,7 @@ class QuorumGuard(Value):
         if health.whole is None:  # the group's desired size is unknown
             if self.keep.number or self.spare_lone or self.whole:
                 rule = f"`{simian('rbac --owner GROUP/RESOURCE')}` prints the RBAC rule"
-                fix = Fix("other", f"allow the agent to read the desired replica count of the pod's owner: {rule}")
+                fix = Fix("other", f"allow the agent to read the desired replica count of the pod's owner ({rule})")
                 yield Refusal(health.detail, fix)
             return
         if self.spare_lone and health.wanted <= 1:

@@ -41,9 +41,7 @@ class RecoveryGuard(Value):
         groups = {target.group or target.id for target in harmed}
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
-            reason = (
-                f"not applicable: all failed runs that are waiting for analysis ({len(bad_runs)}) affect other groups"
-            )
+            reason = f"not applicable: the failed runs awaiting analysis ({len(bad_runs)} in all) affect other groups"
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
         reason = f"{_describe_runs(stopping)}. Check that the workload is healthy before you record the cause"
@@ -59,5 +57,5 @@ def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
     since = f"{stopped.since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)
-    run = f"run {attempt.run} ({fault}) failed, and its cause is not recorded"
-    return f"no new faults in {groups} since {since}: {run}: {stopped.outcome}"
+    run = f"run {attempt.run} ({fault}) failed, and the cause has not been recorded"
+    return f"no new faults in {groups} since {since}, because {run}: {stopped.outcome}"

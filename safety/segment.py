@@ -28,9 +28,9 @@ class Segment(Value):
     ``namespaces`` and ``zones`` are shell-style patterns, where a leading ``!`` excludes. ``version`` has the form
     ``label=pattern``.
 
-    ``percent`` selects that share of all groups by hashing the fleet, ``salt`` and group. A group is therefore always
-    entirely in or entirely out, and raising the percentage keeps the groups that were already selected. A target
-    without a group is hashed by its ID.
+    ``percent`` selects that share of all groups by hashing the fleet's name, ``salt`` and the group's name. A group is
+    therefore always entirely in or entirely out, and raising the percentage keeps the groups that were already
+    selected. A target without a group is hashed by its ID.
     """
 
     namespaces: tuple[str, ...] = ()
@@ -78,7 +78,7 @@ class ZoneGuard(Value):
     monkeys: Mapping[str, Segment] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check that the target's zone is in the segment. A target that spans several zones needs all of them in it."""
+        """Check that the target's zone is in the segment. If the target spans several zones, all of them must be."""
         segment = self.monkeys.get(scene.entry)
         if segment is None or not segment.zones:
             return _unrestricted(ZONE, scene.entry)
@@ -95,7 +95,7 @@ def share(fleet: str, salt: str, group: str) -> float:
 @lru_cache(maxsize=256)
 def _unrestricted(guard: str, entry: str, *, has_zones: bool = False) -> Verdict:
     key = "segment.zones" if guard == ZONE else "segment"
-    found = f"the segment of monkey {entry} restricts only zones" if has_zones else f"monkey {entry} has no {key}"
+    found = f"the segment for monkey {entry} restricts only zones" if has_zones else f"monkey {entry} has no {key}"
     return Verdict(guard, allowed=True, reason=f"not applicable: {found}")
 
 
@@ -127,14 +127,14 @@ def _check_share(segment: Segment, fleet: str, group: str) -> Verdict:
     salt = f", salt {segment.salt}" if segment.salt else ""
     if position < percent:
         return Verdict(
-            NAME, allowed=True, reason=f"the target is within the {percent} % selected by segment.percent{salt}"
+            NAME, allowed=True, reason=f"the target is within the {percent}% selected by segment.percent{salt}"
         )
     needed = int(position) + 1
     fix = Fix(
         "setting", f"set the monkey's segment.percent to {needed} or more", "monkeys.segment.percent", str(needed)
     )
     return Verdict(
-        NAME, allowed=False, reason=f"the target is outside the {percent} % selected by segment.percent{salt}", fix=fix
+        NAME, allowed=False, reason=f"the target is outside the {percent}% selected by segment.percent{salt}", fix=fix
     )
 
 

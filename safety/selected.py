@@ -58,7 +58,10 @@ class SelectGuard(Value):
         return target.created is None or self.changes(target, now) is not None
 
     def changes(self, target: Target, now: datetime) -> datetime | None:
-        """Return when the target becomes old enough for every monkey; None if it already is or has no known age."""
+        """Return the time when the target becomes old enough for every monkey.
+
+        Return None if the target is already old enough or its age is unknown.
+        """
         longest = max((queries.min_age for queries in self.monkeys.values()), default=ZERO)
         old_enough = target.created + longest if target.created and longest > ZERO else now
         return old_enough if old_enough > now else None
@@ -119,6 +122,6 @@ def _parse(query: str, *, annotations: bool) -> tuple[LabelMatcher, tuple[tuple[
 @lru_cache(maxsize=4096)
 def _verdict(entry: str, exclusion: str) -> Verdict:
     if exclusion:
-        fix = Fix("setting", f"change the select section of monkey {entry}", "monkeys.select")
+        fix = Fix("setting", f"change the `select` section of monkey {entry}", "monkeys.select")
         return Verdict(NAME, allowed=False, reason=f"not selected by {entry}: {exclusion}", fix=fix)
     return Verdict(NAME, allowed=True, reason=f"selected by {entry}")

@@ -34,7 +34,7 @@ class SpareOnGuard(Value):
     zone: ZoneInfo
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the target and everything else that the fault harms. An invalid date denies faults on every day."""
+        """Check the target and everything else that the fault harms. An invalid date causes a denial on any day."""
         today = scene.now.astimezone(self.zone).date()
         allowed = NOT_SPARED
         others = [(str(other), other) for other in scene.blast_radius or () if is_harmed(other)]

@@ -81,12 +81,12 @@ class WebhooksGuard(Value):
                 yield f"{target} belongs to {service}"
 
     def _unknown(self, error: PlatformError, *, final: bool) -> Verdict:
-        reason = f"the Services that the API server calls cannot be read: {error}"
+        reason = f"cannot determine which Services the API server calls: {error}"
         return Verdict(self.name, allowed=False, reason=reason, final=final, fix=UNREADABLE)
 
 
 def _pod_labels(target: Target) -> Mapping[str, str] | None:
-    """Return the labels of the pod, or of the pods that a workload creates; None if they are unknown."""
+    """Return the labels of a pod or of the pods that a workload creates, or None if the labels are unknown."""
     if target.kind == "pod":
         return target.labels
     return next((level.labels for level in target.levels if level.kind == TEMPLATE), None)

@@ -47,7 +47,7 @@ class Cron(Value):
         if fields[2] != "*" and fields[4] != "*":
             raise ValueError(
                 f"{quoted(text)} has both a day of the month and a weekday, which cron implementations combine "
-                "differently: use only one"
+                "differently: set only one of the two"
             )
         return cls(
             _parse_field(fields[0], "minute", range(60)),

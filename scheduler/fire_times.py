@@ -136,7 +136,7 @@ class ManualSchedule(Value):
 
 
 class RolloutSchedule(Value):
-    """Fires after rollouts instead of at known times. `simian_army/agent/after_rollouts.py` watches for them.
+    """Fires after rollouts rather than at set times. `simian_army/agent/after_rollouts.py` watches for rollouts.
 
     ``rest`` is how long the workload must have been stable on its new revision.
     """
@@ -163,7 +163,10 @@ class _HasJitter(Protocol):
 
 
 def add_jitter(moment: datetime, next_moment: datetime, schedule: _HasJitter, zone: ZoneInfo, rng: Random) -> datetime:
-    """Delay ``moment`` by a random amount up to the jitter, but not past the daily window or the next run."""
+    """Delay ``moment`` by a random amount, up to the schedule's jitter.
+
+    The result is never later than the end of the daily window or the next run.
+    """
     if not schedule.jitter:
         return moment
     max_delay = min(schedule.jitter, next_moment - moment)

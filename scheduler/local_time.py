@@ -53,7 +53,10 @@ def next_local_change(moment: datetime, zone: ZoneInfo, times: Sequence[time]) -
 
 @lru_cache(maxsize=4096)
 def clock_change(day: date, zone: ZoneInfo) -> datetime | None:
-    """Return the time, to the second, at which the UTC offset of ``zone`` changes on this UTC day, or None."""
+    """Return the time, to the second, at which the UTC offset of ``zone`` changes on this UTC day.
+
+    Return None if the offset does not change on that day.
+    """
     start = datetime.combine(day, time(0), UTC)
 
     def offset(seconds: int) -> timedelta | None:
@@ -73,6 +76,6 @@ def clock_change(day: date, zone: ZoneInfo) -> datetime | None:
 
 
 def round_up_to_minute(moment: datetime) -> datetime:
-    """Return ``moment`` if it is a whole minute, else the next whole minute."""
+    """Round ``moment`` up to the next whole minute, unless it is already exactly on the minute."""
     rest = timedelta(seconds=moment.second, microseconds=moment.microsecond)
     return moment - rest + MINUTE if rest else moment

@@ -106,7 +106,8 @@ class Pacing(Value):
         shortest_mean = firing_days.mean_gap(1.0, pace.least)
         if shortest_mean > pace.mean * (1 + TOLERANCE):
             return (
-                f"with this schedule and `min`, a group can receive a fault at most once in {shortest_mean:.3g} {days}"
+                f"with this schedule and `min`, a group can receive a fault "
+                f"at most once every {shortest_mean:.3g} {days}"
             )
         return ""
 
@@ -144,7 +145,7 @@ class Pacing(Value):
 
     def _no_working_day(self, day: date) -> str:
         try:
-            return "" if self.week.is_working_day(day) else "the run is not on a working day"
+            return "" if self.week.is_working_day(day) else "the run does not fall on a working day"
         except CalendarError as error:
             return f"cannot determine whether {day} is a working day: {error}"
 
@@ -162,7 +163,7 @@ class FiringDays(Value):
         """Return the mean number of days between two faults in a group.
 
         Args:
-            chance: the probability of a fault on a firing day that is not blocked by an earlier fault.
+            chance: the probability of a fault on a day when the monkey runs and no earlier fault blocks it.
             least: the number of days for which a fault blocks the next one.
         """
         # Run through the sample twice and count only the second pass, when the initial state has worn off.
@@ -178,7 +179,7 @@ class FiringDays(Value):
         return self.days / faults
 
     def chance_for(self, mean: float, least: int) -> float:
-        """Return the daily fault probability that gives an average of ``mean`` days between faults, capped at 1."""
+        """Return the daily fault probability (capped at 1) that gives an average of ``mean`` days between faults."""
         low, high = 0.0, 1.0
         for _ in range(HALVINGS):
             middle = (low + high) / 2
@@ -190,7 +191,7 @@ class FiringDays(Value):
 def _select_fires(seed: str, chance: float, count: int) -> frozenset[int]:
     """Return the indexes of the runs in which a group is due for a fault, chosen from the day's ``count`` runs.
 
-    On average, ``chance`` runs are chosen.
+    ``chance`` is the average number of runs that are chosen.
     """
     rng = Random(seed)  # noqa: S311 - must be reproducible, not secret
     whole = floor(chance)

@@ -125,7 +125,7 @@ class MonkeyTrigger(Struct):
     def _check_plan(self, monkey: str) -> None:
         """Start the monkey's overdue run or report it as missed.
 
-        If its APScheduler job was lost, schedule a new one.
+        If the monkey's APScheduler job was lost, schedule a new one.
         """
         with self._lock:
             fire_time = self._next.get(monkey)

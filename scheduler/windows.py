@@ -30,7 +30,7 @@ def parse_duration(text: str) -> timedelta:
     """
     match = _DURATION.fullmatch(typed(text))
     if not match or not any(match.groups()):
-        raise ValueError(f"{quoted(text)} is not a duration: use a value such as 90s, 30m, 2h, 1d or 1h30m")
+        raise ValueError(f"{quoted(text)} is not a valid duration: use a value such as 90s, 30m, 2h, 1d or 1h30m")
     weeks, days, hours, minutes, seconds = (int(number or 0) for number in match.groups())
     return timedelta(weeks=weeks, days=days, hours=hours, minutes=minutes, seconds=seconds)
 
@@ -52,7 +52,7 @@ def parse_weekdays(text: str) -> frozenset[int]:
 
 
 def parse_weekday(text: str) -> int:
-    """Parse a weekday name such as ``mon``, ``Monday`` or ``Mondays`` into 0 (Monday) to 6 (Sunday).
+    """Parse a weekday name such as ``mon``, ``Monday`` or ``Mondays`` into a number from 0 (Monday) to 6 (Sunday).
 
     Raises:
         ValueError: the text is not a weekday name; the message suggests the closest match.
@@ -67,7 +67,7 @@ def parse_weekday(text: str) -> int:
 
 
 def parse_month(text: str) -> int:
-    """Parse a month name such as ``Dec`` or ``december`` into 1 to 12. Return 0 for any other text."""
+    """Parse a month name such as ``Dec`` or ``december`` into a number from 1 to 12. Return 0 for any other text."""
     name = text.lower()
     return next((n for n, month in enumerate(MONTHS, 1) if len(name) >= _SHORTEST and month.startswith(name)), 0)
 
@@ -90,11 +90,11 @@ class DailyWindow(Value):
             window = cls(_parse_time(start), _parse_time("00:00" if end == "24:00" else end))
         except ValueError as error:
             raise ValueError(
-                f"{quoted(text)} is not a daily window: use HH:MM-HH:MM, for example 17:00-09:00"
+                f"{quoted(text)} is not a valid daily window: use HH:MM-HH:MM, for example 17:00-09:00"
             ) from error
         if window.start == window.end:
             raise ValueError(
-                f"{quoted(text)} is empty, because it ends when it starts; to cover the whole day, remove it"
+                f"{quoted(text)} is empty, because it ends when it starts; to cover the whole day, omit the window"
             )
         return window
 
@@ -107,8 +107,8 @@ class DailyWindow(Value):
     def meant_end(self) -> str:
         """The end time that the user probably meant, such as ``14:00`` for a window that ends at 13:59.
 
-        Users who write 13:59 rarely realize that the end is exclusive. Empty unless the window ends one minute before a
-        quarter hour.
+        Users who write 13:59 rarely realize that the end is exclusive. The result is empty unless the window ends one
+        minute before a quarter hour.
         """
         hours, minutes = divmod(self.end.hour * 60 + self.end.minute + 1, 60)
         return "" if minutes % QUARTER else f"{hours:02}:{minutes:02}"
@@ -136,7 +136,8 @@ class DateRange(Value):
         except (ValueError, OverflowError) as error:
             hint = "; a date without a year belongs in `days`" if re.match(r"\d\d-\d\d\b", ends[0]) else ""
             raise ValueError(
-                f"{quoted(text)} is not a date or range: use a value such as 2026-12-24 or 2026-12-20..2027-01-06{hint}"
+                f"{quoted(text)} is not a valid date or date range: "
+                f"use a value such as 2026-12-24 or 2026-12-20..2027-01-06{hint}"
             ) from error
         if dates.last < dates.first:
             raise ValueError(f"{quoted(text)} ends before it begins")

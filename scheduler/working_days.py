@@ -23,7 +23,10 @@ MAX_DAYS_OFF = 400  # stop searching for a working day after this many consecuti
 
 
 class Rate(Value):
-    """At most ``limit`` faults in any sliding window of length ``period``, which includes its start but not its end."""
+    """At most ``limit`` faults in any sliding window of length ``period``.
+
+    The window includes its start but not its end.
+    """
 
     limit: int
     period: timedelta
@@ -41,7 +44,8 @@ class Rate(Value):
         per_day = _parse_fraction(value)
         if per_day is None or (per_day > 1 and per_day.denominator != 1):
             raise ValueError(
-                f"{quoted(value)} is not a rate: use a whole number, or a fraction such as 1/3 (once every 3 days)"
+                f"{quoted(value)} is not a valid rate: "
+                "use a whole number, or a fraction such as 1/3 (once every 3 days)"
             )
         if per_day.denominator == 1:
             return cls(int(per_day), DAY)
@@ -88,7 +92,7 @@ class WorkingDays(Value):
 class WholeDays(Value):
     """A gap between faults that ends at the start of the ``count``-th day after the day on which it began.
 
-    Only working days count if ``working`` is true.
+    If ``working`` is true, only working days are counted.
     """
 
     count: int
@@ -104,7 +108,8 @@ class WholeDays(Value):
         match = re.fullmatch(r"(\d{1,4}) ?(?:(work(?:ing )?days?)|d(?:ays?)?)", str(value).strip())
         if match is None or not 1 <= int(match[1]) <= MAX_DAYS:
             raise ValueError(
-                f"{quoted(value)} is not a number of days: use a value such as 5 working days, or 5d for calendar days"
+                f"{quoted(value)} is not a valid period: "
+                "use a value such as `5 working days`, or `5d` for calendar days"
             )
         return cls(int(match[1]), working=bool(match[2]))
 

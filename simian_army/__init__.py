@@ -7,7 +7,10 @@ if TYPE_CHECKING:
 else:  # otherwise a type checker would accept any name from this module
 
     def __getattr__(name: str) -> Any:
-        """Import the public names on first use. `simian --help` needs none, so it starts a third faster."""
+        """Import the public names on first use.
+
+        `simian --help` needs none of them, so deferring the import makes it start a third faster.
+        """
         import simian_army.public as public_names
 
         return getattr(public_names, name)

@@ -1,7 +1,7 @@
 """Remove the copies of a fault's mark that the Deployment controller propagates to ReplicaSets.
 
-A mark is the signed annotation that an active fault leaves on its target. A copy is never acted on, because the
-signature is valid only for the original object. However, `kubectl rollout undo` would write the copy back to the
+A mark is the signed annotation that an active fault leaves on its target. A copy on a ReplicaSet is ignored, because
+the signature is valid only for the original object. However, `kubectl rollout undo` would write the copy back to the
 Deployment, so reverting a fault on a Deployment calls ``remove_replicaset_marks``.
 """
 
@@ -37,7 +37,7 @@ def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) 
     generation = deployment["metadata"].get("generation")
     if isinstance(generation, int) and (not isinstance(observed, int) or observed < generation):
         detail = (
-            "the mark is removed, but the Deployment's controller has not observed the change yet and may still "
+            "the mark was removed, but the Deployment's controller has not observed the change yet and may still "
             "copy the mark to a ReplicaSet"
         )
         return Evidence(holds=False, detail=detail, under_way=True)

@@ -1,4 +1,4 @@
-"""The public names of ``simian_army``, for plug-ins."""
+"""The public API of ``simian_army``, for use by plug-ins."""
 
 import simian_army.copies as copies  # noqa: PLR0402 - a `from` would ask the package for its public names again
 from simian_army.core.errors import Conflict, Forbidden, Gone, PlatformError, Refused, SimianError, Unknown

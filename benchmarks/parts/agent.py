@@ -53,7 +53,7 @@ class HoldingAgent:
 
 
 class EndlessLease:
-    """A lease that this process always has."""
+    """A lease that this process always holds."""
 
     error = ""
 
@@ -62,7 +62,7 @@ class EndlessLease:
 
 
 def new_fault(kind: FaultKind, target: Target, number: int) -> HeldFault:
-    """Return a prepared fault in a run of its own; it is not injected yet."""
+    """Return a prepared fault in its own run, without injecting it."""
     fault = Fault(kind.name, target, hold=HOLD)
     fault = replace(fault, undo=kind.prepare(fault))
     run = Run(base64.b32encode((number << 6).to_bytes(7)).decode().lower()[:10], "bench", CLOCK.now(), "seed")
@@ -82,9 +82,9 @@ def holding_agent(
     halts: Callable[[SqlLedger], HaltSwitch] = halted_by_ledger,
     objection: Callable[[HeldFault], Reason] = lambda _: NO_REASON,
 ) -> Iterator[HoldingAgent]:
-    """Run an agent whose ledger and records have all these faults as injected. Its fault holder holds none yet.
+    """Run an agent whose ledger and records list these faults as injected. Its fault holder starts empty.
 
-    ``objection`` returns why a held fault must end early; empty if it need not.
+    ``objection`` returns the reason to end an active fault early, or an empty reason if there is none.
     """
     with TemporaryDirectory(prefix="simian-bench-") as folder:
         records = FileRecordStore(Path(folder) / "records")
@@ -117,7 +117,7 @@ def holding_agent(
 
 
 def seconds_until_reverted(agent: HoldingAgent, end: Callable[[], object]) -> float:
-    """Call ``end``, and return how long it takes until no fault is open. Then the ledger must show that too."""
+    """Call ``end``, and return the seconds until no fault is open. Exit with an error if the ledger disagrees."""
     start = perf_counter()
     end()
     while agent.fault_holder.open():
@@ -125,7 +125,7 @@ def seconds_until_reverted(agent: HoldingAgent, end: Callable[[], object]) -> fl
     seconds = perf_counter() - start
     left, damage = len(agent.ledger.open_faults()) + len(agent.records.all()), agent.ledger.verify()
     if left or damage:
-        raise SystemExit(f"not everything was reverted and written: {left} left, {damage}")
+        raise SystemExit(f"not all faults were reverted and recorded: {left} remaining, {damage}")
     return seconds
 
 

@@ -16,7 +16,7 @@ CLOCK = SystemClock()
 
 @dataclass(slots=True)
 class FakeFault:
-    """A fault kind that only remembers its targets. Each revert takes ``seconds``, as a request would."""
+    """A fault kind that only records its targets. Each revert takes ``seconds``, as a request would."""
 
     seconds: float = 0.0
     affected: dict[str, Target] = field(default_factory=dict)
@@ -61,7 +61,7 @@ class FakeFault:
 
 
 class FakeWatchdog:
-    """Accepts every fault, and calls ``on_release`` for each that is over."""
+    """Accepts every fault, and calls ``on_release`` when one ends."""
 
     def __init__(self, on_release: Callable[[HeldFault], object] = lambda _: None) -> None:
         self._on_release = on_release

@@ -81,7 +81,7 @@ import os, sys, threading, time
 first = threading.Lock()  # several threads may connect at the same time
 
 def end(event="", details=()):
-    if event in ("", "socket.connect"):  # the command has ended, or connects to the API server
+    if event in ("", "socket.connect"):  # the command has finished, or is connecting to the API server
         first.acquire()
         modules, started = list(sys.modules), time.thread_time()
         __import__(os.environ.get("IMPORT_AT_THE_END", "sys"))
@@ -98,7 +98,7 @@ finally:
 
 
 def write_config(folder: Path) -> dict[str, str]:
-    """Write the configuration of a fleet into a folder, and return the environment variables that it needs."""
+    """Write a fleet configuration to a directory, and return the environment variables that it needs."""
     (folder / "simian.yaml").write_text(CONFIG)
     (folder / "ca.crt").touch()
     file = kubeconfig(folder / "kubeconfig", "http://127.0.0.1:1", folder / "ca.crt", "token")
@@ -108,6 +108,6 @@ def write_config(folder: Path) -> dict[str, str]:
 def until_first_request(arguments: Sequence[str]) -> list[str]:
     """Return the command line that runs `simian` with these arguments, and prints the modules that it has imported.
 
-    Before them it prints how long it then takes to import the module that ``IMPORT_AT_THE_END`` names.
+    The list is preceded by the additional time needed to import the module named in ``IMPORT_AT_THE_END``.
     """
     return [sys.executable, "-c", PROGRAM, *arguments]

@@ -37,14 +37,14 @@ OPTED_IN = {"simian-army/chaos": "enabled"}
 
 
 def member(group: int, number: int) -> Target:
-    """Return one target of a group. Ids are in random order."""
+    """Return one target of a group. IDs are in random order."""
     uid = sha256(f"{group}/{number}".encode()).hexdigest()[:16]
     born = NOW - timedelta(days=400)
     return Target("fake", "lever", uid, f"g{group}-{number}", "shop", f"shop/Set/g{group}", born, OPTED_IN)
 
 
 class MemoryPlatform:
-    """Finds these targets. All of them are healthy."""
+    """A platform with a fixed set of targets, all healthy."""
 
     name = "fake"
 
@@ -86,7 +86,7 @@ class MemoryPlatform:
 
 
 class TickingClock(FakeClock):
-    """A clock on which each reading takes a millisecond, as on a real machine."""
+    """A clock that advances by a millisecond on each read, as on a real machine."""
 
     def now(self) -> datetime:
         self.advance(0.001)
@@ -103,7 +103,7 @@ class MemoryFleet:
 
 @contextmanager
 def open_fleet(folder: Path, targets: Sequence[Target], limits: Limits) -> Iterator[MemoryFleet]:
-    """Open a fleet with one monkey, which injects a momentary fault into one of the targets at a time."""
+    """Open a fleet with one monkey, which injects an instantaneous fault into one target at a time."""
     clock = TickingClock()
     fault = cast(FaultKind, Lever(held=False, name=FAULT))
     with SqlLedger.open(f"sqlite:///{folder / 'fleet.db'}", b"k" * 32) as ledger:

@@ -34,9 +34,9 @@ Change: TypeAlias = tuple[str, str, Mapping[str, str], bytes]
 class Server:
     """A server with targets.
 
-    - ``section``: what the configuration says of it. ``environment`` are variables that commands need for it.
-    - ``headers``, ``tls``: what a bare client needs. ``last_write`` returns when a write was last answered;
-      None if that is unknown.
+    - ``section``: its configuration section. ``environment`` holds the variables that commands need to reach it.
+    - ``headers``, ``tls``: settings for a bare client. ``last_write`` returns the time of the last write response,
+      or None if unknown.
     """
 
     url: str
@@ -47,16 +47,16 @@ class Server:
     tls: ssl.SSLContext | None = None
 
     def connect(self) -> HTTPConnection:
-        """Return a connection that stays open."""
+        """Return a persistent connection."""
         address = urlsplit(self.url).netloc
         return HTTPSConnection(address, context=self.tls) if self.tls else HTTPConnection(address)
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A fault on a platform: the configuration of its monkey, and the requests that undo it.
+    """A fault on a platform: its monkey's configuration, and the requests that undo it.
 
-    ``most`` is how many faults are measured at most, unless another number is asked for.
+    ``most`` is the maximum number of faults to measure, unless ``--faults`` overrides it.
     """
 
     title: str
@@ -123,7 +123,7 @@ def real_kubernetes(count: int) -> Iterator[Server]:
 
 
 def toxiproxy_server(closing: ExitStack, *, real: bool) -> tuple[str, str]:
-    """Start a toxiproxy, the real one if it can be built. Returns the URL of its API, and ``real`` or ``embedded``."""
+    """Start toxiproxy, the real one if requested and it builds. Return its API URL, and ``real`` or ``embedded``."""
     if real:
         try:
             build.toxiproxy()
@@ -153,7 +153,7 @@ def uncordon_nodes(server: Server, faults: Sequence[HeldFault]) -> list[Change]:
 
 
 def start_instances(server: Server, faults: Sequence[HeldFault]) -> list[Change]:
-    """Return one request that starts all instances, and one for each that removes its mark if it is still the same."""
+    """Return one request that starts all instances, and one per instance that removes its mark if unchanged."""
     del server
     marks = {held.fault.target.id.rpartition("/")[2]: to_tags(held.mark) for held in faults}
     forms = [{"Action": "StartInstances", **{f"InstanceId.{number}": name for number, name in enumerate(marks, 1)}}]
@@ -170,7 +170,7 @@ def _form(parameters: Mapping[str, str]) -> bytes:
 
 
 SLOW_SERVER = 100
-"""How many faults the embedded AWS gets: to inject 1,000 takes it minutes."""
+"""The number of faults for the embedded AWS server, where injecting 1,000 takes minutes."""
 
 JSON = {"Content-Type": "application/json"}
 EC2 = {

@@ -15,7 +15,7 @@ from tools.cluster.waiting import CLOCK
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """The time that something took, the peak memory of its process in MB, and the CPU time if it is known."""
+    """An operation's elapsed time, its process's peak memory in MB, and its CPU time if known."""
 
     seconds: float
     megabytes: float
@@ -24,7 +24,7 @@ class Cost:
 
 @dataclass(frozen=True, slots=True)
 class FinishedProcess:
-    """When a process was started, and what it cost."""
+    """A process's start time and resource usage."""
 
     start: datetime
     cost: Cost
@@ -35,7 +35,7 @@ def run_process(
 ) -> FinishedProcess:
     """Run a command to completion. A long-running command is terminated when ``wait`` returns.
 
-    The kernel never reports less memory for it than this process has.
+    The peak memory that the kernel reports for the child is never below this process's own usage.
     """
     start, begun = CLOCK.now(), CLOCK.monotonic()
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as child:
@@ -48,7 +48,7 @@ def run_process(
         _, status, usage = os.wait4(child.pid, 0)
         child.returncode = os.waitstatus_to_exitcode(status)
     if child.returncode and not wait:
-        raise SystemExit(f"{' '.join(command)} ended with {child.returncode}:\n{output}")
+        raise SystemExit(f"{' '.join(command)} exited with code {child.returncode}:\n{output}")
     return FinishedProcess(
         start, Cost(CLOCK.monotonic() - begun, usage.ru_maxrss / 1024, usage.ru_utime + usage.ru_stime)
     )

@@ -33,7 +33,7 @@ class ServerProcess:
     answers: IO[str]
 
     def last_write(self) -> datetime:
-        """Return when it last answered a write."""
+        """Return the time when the server last handled a write request."""
         self.questions.write("\n")
         self.questions.flush()
         return datetime.fromisoformat(self.answers.readline().strip())
@@ -41,13 +41,13 @@ class ServerProcess:
 
 @contextmanager
 def server_process(platform: str, count: int) -> Iterator[ServerProcess]:
-    """Run the embedded server of a platform, with so many proxies, nodes or instances."""
+    """Run a platform's embedded server with ``count`` proxies, nodes or instances."""
     command = [sys.executable, "-m", "benchmarks.parts.server", platform, str(count)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdin
         assert process.stdout
         yield ServerProcess(process.stdout.readline().strip(), process.stdin, process.stdout)
-        process.stdin.close()  # it ends
+        process.stdin.close()  # EOF makes the server exit
 
 
 def proxies(count: int) -> ToxiServer:
@@ -63,7 +63,7 @@ def nodes(count: int) -> KubeServer:
 
 
 def pods(count: int) -> KubeServer:
-    """Return a server with Deployments of ten pods each that opted in."""
+    """Return a server with opted-in Deployments of ten pods each."""
     server = nodes(10)
     for number in range(count // PODS_EACH):
         server.apply(world.deployment(f"web-{number}", PODS_EACH, {}, {"simian-army/chaos": "enabled"}))

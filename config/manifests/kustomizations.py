@@ -1,4 +1,4 @@
-"""Find the changes that kustomizations make. Their patches are partial objects that only kustomize can apply."""
+"""Find the changes that kustomizations make. Patch files are partial objects that only kustomize can apply."""
 
 from __future__ import annotations
 

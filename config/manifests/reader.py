@@ -80,7 +80,7 @@ def read_manifests(paths: Sequence[str]) -> Manifests:
             gaps += [changes.sentence] if changes.sentence else []
         else:  # checking nothing must not look like a clean result
             hint = "did the command before the pipe fail?" if path == STDIN else ""
-            hint = f"only {changes.sentence}" if changes.sentence else hint
+            hint = f"this check does not cover {changes.sentence}" if changes.sentence else hint
             mistakes.append(Mistake(path, 0, "", "no Kubernetes objects found", hint))
     return Manifests(objects, mistakes, gaps)
 
@@ -173,7 +173,7 @@ def _objects(file: str, line: int, content: Any) -> Iterator[Manifest]:
         yield Manifest(file, line, content)
         return
     if not isinstance(items, Items):
-        raise _mistake(file, line_of(content, "items", line), "the items field of a List must be a list of objects")
+        raise _mistake(file, line_of(content, "items", line), "the `items` field of a List must be a list of objects")
     for item_line, item in zip(items.lines, items, strict=True):
         # a typed list such as DeploymentList sets the kind for all of its items
         if isinstance(item, Section) and kind != LIST:
@@ -183,7 +183,7 @@ def _objects(file: str, line: int, content: Any) -> Iterator[Manifest]:
 
 
 def _explain(text: str, error: yaml.YAMLError) -> tuple[int, str, str]:
-    """Return an error's line, description and suggested fix."""
+    """Return a YAML error's line number, description and suggested fix."""
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     problem = getattr(error, "problem", None) or str(error).splitlines()[0]
     return mark.line + 1 if mark else 0, f"invalid YAML: {problem}", TEMPLATE_HINT if "{{" in text else ""

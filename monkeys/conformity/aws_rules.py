@@ -71,7 +71,7 @@ def check_group_health(target: Target) -> Problem | None:
     if not isinstance(grace, int) or grace < GRACE:
         options += f" --health-check-grace-period {GRACE}"
     return Problem(
-        "the group replaces instances only if the machine fails, not if the load balancer reports them unhealthy; "
+        "the group does not replace instances that fail only the load balancer's health check; "
         f"wait until the load balancer reports all instances healthy, then set HealthCheckType: {wanted}",
         _scaling(target, "update-auto-scaling-group", options, wanted),
     )

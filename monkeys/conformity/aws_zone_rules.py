@@ -27,7 +27,9 @@ def check_spread(target: Target) -> Problem | None:
     if most > even_share:
         is_suspended = "AZRebalance" in _listed(target, "suspended")
         advice = (
-            "resume the AZRebalance process" if is_suspended else "check its scaling activities for failed launches"
+            "resume the AZRebalance process"
+            if is_suspended
+            else "check the group's scaling activities for failed launches"
         )
     return Problem(
         f"{most} of its {total} instances in service are in {zone}, and would be lost if that zone failed; {advice}"
@@ -41,7 +43,7 @@ def check_zonal_shift(target: Target) -> Problem | None:
         return None
     return Problem(
         "zonal shift is not enabled, so the group cannot move away from an impaired zone, "
-        "and zone-shift faults are denied; enable it",
+        "and zone-shift faults are denied; enable zonal shift for the group",
         aws(ENABLE_GROUP_SHIFT, target.scope.partition("/")[2], target.name),
     )
 

@@ -36,13 +36,13 @@ def check_parameters(target: Target) -> Problem | None:
 def check_cache_standby(target: Target) -> Problem | None:
     """Report a cache without automatic failover."""
     if target.facts.get("standbys") == 0:
-        return Problem("the cache has a primary without a replica, so losing that node loses its data; add a replica")
+        return Problem("the cache has a primary without a replica, so data is lost if that node fails; add a replica")
     if target.facts.get("automaticFailover") != "disabled":
         return None
     # Omit --apply-immediately, which would also apply any other pending changes.
     modify = "elasticache modify-replication-group --replication-group-id {} --automatic-failover-enabled --region {}"
     return Problem(
-        "no replica is promoted automatically; enable automatic failover",
+        "no replica is promoted automatically if the primary fails; enable automatic failover",
         aws(modify, target.name, target.scope.partition("/")[2]),
     )
 

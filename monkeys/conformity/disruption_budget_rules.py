@@ -25,8 +25,8 @@ def check_budget(target: Target) -> Problem | None:
     selects = target.facts.get(POD_QUERY)
     create = "create poddisruptionbudget {} -n {} --selector={} --max-unavailable=1"
     return Problem(
-        f"no PodDisruptionBudget selects its pods, so a drain may evict all {count} at the same time; create one in "
-        "its namespace with spec.maxUnavailable: 1 and a spec.selector that matches the pods' labels",
+        f"no PodDisruptionBudget selects its pods, so a drain may evict all {count} at the same time; create a "
+        "budget in the same namespace with spec.maxUnavailable: 1 and a spec.selector that matches the pods' labels",
         kubectl(create, target.name, target.scope, selects) if isinstance(selects, str) else "",
     )
 
@@ -55,7 +55,7 @@ def _blocking_budget(target: Target, budget: BudgetStatus) -> Problem:
     )
     if budget.expected_pods == 1:  # evicting the only pod causes an outage, so the block may be intentional
         return Problem(
-            f"{found}; set spec.maxUnavailable: 1 instead if the workload's only pod can safely be evicted at any time"
+            f"{found}; if the workload's only pod can safely be evicted at any time, set spec.maxUnavailable: 1 instead"
         )
     return Problem(
         f"{found}; set spec.maxUnavailable: 1 instead",

@@ -51,7 +51,7 @@ def apply_exemptions(finding: Finding, exemptions: Iterable[Exemption]) -> Findi
     """Return the finding, with its state set to ``exempt`` if an exemption covers it.
 
     If several exemptions match, the one that expires last is used. If that exemption has expired, the finding is still
-    reported, and mentions the expiry date.
+    reported, and its detail mentions the expiry date.
     """
     name = f"{finding.target.scope}/{finding.target.name}"
     matching = [each for each in exemptions if each.rule == finding.rule and matches_patterns(name, each.targets)]
@@ -80,7 +80,8 @@ def exemptions_on(target: Target, rules: Collection[str]) -> tuple[list[Exemptio
 def _on_pods(target: Target, own: Collection[str]) -> Iterator[Problem]:
     """Yield a problem for each exemption that is set only on the pod template, where it has no effect.
 
-    An exemption that is also on the workload is not reported, because Kustomize writes annotations to both.
+    An exemption that is also set on the workload is not reported, because Kustomize writes annotations to both the
+    workload and its pod template.
     """
     for key in sorted(filter(_is_exemption, _texts(target.facts.get(TEMPLATE_ANNOTATIONS)))):
         if key not in own:

@@ -31,7 +31,7 @@ NAMES = (
 )
 """The known function names, used to suggest corrections for a misspelled one."""
 
-ONLY_THE_OBJECT = f"the only variable is {OBJECT}, the manifest"
+ONLY_THE_OBJECT = f"the only variable is {OBJECT}, which holds the manifest"
 WITH_TWO_VARIABLES = ("all", "exists", "existsOne", "transformList", "transformMap", "transformMapEntry")
 LIMITS = {
     "variables": f"use [VALUE].all(NAME, EXPRESSION); {ONLY_THE_OBJECT}",
@@ -39,7 +39,7 @@ LIMITS = {
     **dict.fromkeys(("find", "findAll"), "use matches()"),
     **dict.fromkeys(
         ("url", "isURL", "ip", "isIP", "cidr", "isCIDR", "semver", "isSemver"),
-        "only lists and quantities are supported from the Kubernetes CEL libraries",
+        "only the list and quantity libraries of Kubernetes CEL are supported",
     ),
 }
 """Features that admission policies support but rules do not, each with a suggested alternative."""
@@ -105,7 +105,7 @@ def _evaluate(program: Any, manifest: Json) -> str | None:
     problem = _STATUS.sub("", str(value).splitlines()[0], count=1)
     missing = problem.partition('Key not found in map : "')[2]
     if missing:  # an admission policy also rejects the object in this case
-        return f"the object has no {missing[:-1]}; test optional fields with has()"
+        return f"the object has no {missing[:-1]}; guard optional fields with has()"
     hint = f"; {IN_A_LIST}" if "(list).contains(" in problem else ""
     return f"cannot be evaluated: {problem}{hint}"
 

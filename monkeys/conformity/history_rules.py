@@ -59,7 +59,7 @@ def _compare(kind: str, faults: Sequence[PastFault]) -> Problem | None:
         return None
     return Problem(
         f"the workload recovers from {kind} in {median(latest):.0f} s, compared with {median(before):.0f} s before "
-        f"(medians of the last {LATEST} faults and the previous {len(before)}); check what has changed",
+        f"(medians of the last {LATEST} faults and of the {len(before)} before them); check what has changed",
         simian("report {}", faults[0].run),
     )
 
@@ -81,7 +81,7 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         clean = next((fault for fault in history.faults if fault.outcome == "clean"), None)
         if clean and clean.days < untested_days:
             return None
-        last = f"the last pass was {describe_fault(clean)}" if clean else f"none in {HISTORY_DAYS} days"
+        last = f"the last pass was {describe_fault(clean)}" if clean else f"no pass in the last {HISTORY_DAYS} days"
         return Problem(
             f"the workload has opted in to faults, but no test has passed for {untested_days} days ({last}); "
             "inject a fault to test the workload",

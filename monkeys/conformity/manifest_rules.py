@@ -31,8 +31,8 @@ def check_replicas(target: Target) -> Problem | None:
             advice.remedy,
         )
     return Problem(
-        f"the workload has one pod, so any fault causes an outage; {advice.detail} or more if several can run "
-        "concurrently; for a singleton, such as most databases, set the annotation "
+        f"the workload has one pod, so any fault causes an outage; {advice.detail} or more if several pods can "
+        "run concurrently; for a singleton, such as most databases, set the annotation "
         f"{PREFIX}replicas: 'REASON, until YYYY-MM-DD'",
         advice.remedy,
         ("spec.replicas",),
@@ -52,10 +52,10 @@ def check_readiness(target: Target) -> Problem | None:
         return None
     parts = _parts(target, without, "readinessProbe")
     where = "these containers" if len(without) > 1 else "this container"
-    found = f"no readiness probe: {', '.join(map(_name, without))}"
+    found = f"no readiness probe on container{'s' * (len(without) > 1)} {', '.join(map(_name, without))}"
     if services == []:
-        why = "no Service sends requests to its pods, so a probe only helps with rollouts and drains"
-        return Problem(f"{found}; {why}: set readinessProbe on {where} if startup takes time", "", parts, "info")
+        why = "no Service sends requests to the pods, so a probe only helps with rollouts and drains"
+        return Problem(f"{found}; {why}: set readinessProbe on {where} if startup is slow", "", parts, "info")
     probes = [
         {"name": _name(container), "readinessProbe": {"tcpSocket": {"port": port}}}
         for container in without
@@ -83,9 +83,9 @@ def check_liveness(target: Target) -> Problem | None:
     ]
     return change_pods(
         target,
-        f"the liveness and readiness probes are identical: {', '.join(map(_name, same))}; set a higher "
-        "failureThreshold on livenessProbe, so that a slow dependency takes pods out of service without restarting "
-        "them",
+        f"the liveness and readiness probes are identical in container{'s' * (len(same) > 1)} "
+        f"{', '.join(map(_name, same))}; set a higher failureThreshold on livenessProbe, so that a slow dependency "
+        "takes pods out of service without restarting them",
         {"containers": patient},
         _parts(target, same, "livenessProbe"),
     )
@@ -113,7 +113,7 @@ def check_requests(target: Target) -> Problem | None:
     ]
     parts = _parts(target, [each for each in _containers(target.facts) if missing[_name(each)]], "resources")
     detail = (
-        f"no resource requests: {', '.join(problems)}; set {write} there, "
+        f"no resource requests for container{'s' * (len(problems) > 1)} {', '.join(problems)}; set {write}, "
         "so that nodes reserve capacity for the workload's pods"
     )
     if target.kind != "deployment":  # the old pod is deleted first, and its replacement may not fit on any node

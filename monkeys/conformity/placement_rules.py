@@ -83,8 +83,9 @@ def _check_one(target: Target, place: str) -> Problem | None:
 def _check_loss(target: Target, place: str) -> Problem | None:
     """Apply the quorum guard's calculation to a fault that stops every pod in the node or zone with the most pods.
 
-    Disruption budgets and autoscalers count only if the pods could be spread more evenly. Otherwise they would cause
-    false findings: budgets also limit the rate of disruption, and an autoscaler at its minimum never has headroom.
+    Disruption budgets and autoscalers are considered only if the pods could be spread more evenly. With an even spread
+    they would cause false findings, because budgets also limit the rate of disruption, and an autoscaler at its minimum
+    never has headroom.
     """
     spread, limits = _spread(target.facts, place), limits_of(target.facts)
     if spread is None or limits is None:
@@ -97,7 +98,7 @@ def _check_loss(target: Target, place: str) -> Problem | None:
     if not reasons:
         return None
     found = (
-        f"{len(lost)} of {ready} ready pods run {_in(spread)}, so losing that {place} leaves too few: "
+        f"{len(lost)} of {ready} ready pods run {_in(spread)}, so losing that {place} leaves too few pods: "
         f"{'; '.join(reasons)}"
     )
     if spread.is_uneven:

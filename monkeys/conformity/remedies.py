@@ -33,10 +33,10 @@ def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...
     """
     pods, at_once = replicas_of(target), target.facts.get(AT_ONCE)
     if target.kind != "daemonset" and pods and pods in (1, at_once):
-        replaced = "its only pod" if pods == 1 else "all of its pods at the same time"
-        return Problem(f"{detail}; this replaces {replaced}, so choose a suitable time", parts=parts)
+        replaced = "the workload's only pod" if pods == 1 else "all of the workload's pods at the same time"
+        return Problem(f"{detail}; this change replaces {replaced}, so choose a suitable time", parts=parts)
     remedy = _patch(target, {"spec": {"template": {"spec": change}}}, "strategic")
-    return Problem(f"{detail}; this replaces its pods", remedy, parts)
+    return Problem(f"{detail}; this change replaces the workload's pods", remedy, parts)
 
 
 def least_pods(target: Target) -> int | None:
@@ -50,8 +50,8 @@ def least_pods(target: Target) -> int | None:
 def more_pods(target: Target, count: int) -> Problem:
     """Return the advice and the command for scaling a workload to ``count`` pods.
 
-    A command is offered only if the workload already runs several pods, or its autoscaler allows that many. A second
-    copy could damage a singleton such as a database, and the manifest does not reveal whether a workload is a
+    A command is offered only if the workload already runs several pods, or its autoscaler allows ``count`` pods. A
+    second copy could damage a singleton such as a database, and the manifest does not reveal whether a workload is a
     singleton.
     """
     scalers = autoscalers_of(target.facts) or []

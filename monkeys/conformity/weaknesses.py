@@ -20,7 +20,7 @@ WEAKNESSES = tuple(map(str, WeaknessId))
 
 
 def with_exemptions(finding: Finding, configured: Iterable[Json], today: date) -> Finding:
-    """Return the finding with the exemptions from ``resilience.exemptions`` and its target's annotations applied."""
+    """Apply the exemptions from ``resilience.exemptions`` and from the target's annotations to a finding."""
     target = replace(finding.target, facts={**finding.target.facts, TODAY: today.isoformat()})
     exemptions = (*exemptions_of_configuration(tuple(configured), WEAKNESSES), *exemptions_on(target, WEAKNESSES)[0])
     return apply_exemptions(replace(finding, target=target), exemptions)

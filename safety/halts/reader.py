@@ -161,8 +161,8 @@ class HaltReader(Struct):
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
     """Return the scopes (namespaces, or the whole fleet) whose halts should be read from a source.
 
-    A fleet-wide source has only the fleet's scope. Any other source is read for ``scopes`` if it belongs to
-    ``platform``, and otherwise not at all.
+    A fleet-wide source has only the fleet's scope. For any other source, the result is ``scopes`` if the source belongs
+    to ``platform``, and is empty otherwise.
     """
     if not state.source.platform:
         return FLEET

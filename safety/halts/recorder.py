@@ -21,11 +21,11 @@ Details: TypeAlias = tuple[str, str, str]
 
 
 class HaltRecorder(Struct):
-    """Creates HALTED and RESUMED events with source, author and reason.
+    """Creates HALTED and RESUMED events that record a halt's source, author and reason.
 
     These events only report a halt that is set outside the ledger, and can be recognised by the ``name`` in their data.
-    In contrast, a HALTED event without a name halts the fleet itself. The event key includes the source and the time,
-    so a halt is recorded once even if several processes see it.
+    In contrast, a HALTED event without a name is itself a fleet-wide halt. The event key includes the source and the
+    time, so a halt is recorded once even if several processes see it.
     """
 
     ledger: Ledger

@@ -68,7 +68,9 @@ class HaltSource(Protocol):
     def every(self) -> float: ...
 
     def read(self, scopes: Collection[str] | None) -> Mapping[str, Halt]:
-        """Return the halts in ``scopes``, or in all scopes if None, keyed by scope. The fleet's scope is ``""``.
+        """Return the halts in ``scopes``, keyed by scope. The fleet's scope is ``""``.
+
+        If ``scopes`` is None, return the halts in all scopes.
 
         Raises:
             SimianError: the source cannot be read. Callers treat any other exception the same way.

@@ -20,7 +20,10 @@ FLEET = frozenset({""})
 
 
 class SourceReading(Struct):
-    """One read of a halt source, started at ``begun`` (monotonic seconds). ``scopes`` is None to read all scopes."""
+    """One read of a halt source, started at ``begun`` (monotonic seconds).
+
+    If ``scopes`` is None, all scopes are read.
+    """
 
     source: HaltSource
     scopes: frozenset[str] | None

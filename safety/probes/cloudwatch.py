@@ -77,7 +77,9 @@ def _list(alarms: Sequence[Alarm]) -> str:
 
 
 class CloudWatchMetricProbe(Value):
-    """Expects a metric between ``least`` and ``most`` (None means unbounded) in the region matched by ``scopes``.
+    """Expects a metric's value to be between ``least`` and ``most``, where None means unbounded.
+
+    The metric is read in the region matched by ``scopes``.
 
     ``missing`` is the value to assume if there is no data point, since CloudWatch omits counts of zero. If it is None,
     missing data makes the state unknown.
@@ -115,7 +117,7 @@ class CloudWatchMetricProbe(Value):
         newest = self.port.newest(self.metric, self.scopes, self.clock.now())
         value = self.missing if newest is None else newest
         if value is None:
-            hint = "check the name and dimensions; to treat missing data as 0 (as for an error count), add missing: 0"
+            hint = "check the name and dimensions; to treat missing data as 0 (as for an error count), add `missing: 0`"
             return ProbeResult(fine=False, words=f"{self.where}: no data in the last 5 minutes; {hint}", doubt=True)
         problem = broken_limit(value, self.least, self.most)
         words = f"{self.where} is {value:.6g}, {problem or limits_in_words(self.least, self.most)}"

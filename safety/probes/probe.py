@@ -66,7 +66,8 @@ def filled(where: str, queries: tuple[Query, ...], target: Target) -> tuple[str,
     known = values(target)
     missing = sorted({name for query in queries for name in query.names} - set(known))
     if missing:
-        words = f"{where}: {target} has no ${missing[0]}; use this probe only for monkeys whose targets have that value"
+        advice = "use this probe only for monkeys whose targets provide that variable"
+        words = f"{where}: {target} has no value for ${missing[0]}; {advice}"
         return ProbeResult(fine=False, words=words, doubt=True)
     try:
         return tuple(query.fill(known) for query in queries)
@@ -92,8 +93,8 @@ class Probe(Protocol):
 class ConfiguredProbe(Value):
     """A probe with its settings from the configuration.
 
-    ``name`` is its configuration key, ``monkeys`` are the monkeys that it applies to (empty means all), and ``held`` is
-    true if it also runs while a fault is active.
+    ``name`` is its configuration key, ``monkeys`` lists the monkeys that it applies to (empty means all), and ``held``
+    is true if the probe also runs while a fault is active.
     """
 
     name: str
@@ -110,7 +111,10 @@ class Prober(Protocol):
     """Runs checks, and shares results between requests with the same key."""
 
     def now(self, requests: Sequence[ProbeRequest]) -> Sequence[ProbeResult]:
-        """Return one result per request, at most a few seconds old. Blocks for up to the longest request timeout."""
+        """Return one result per request, each at most a few seconds old.
+
+        This call can block for as long as the longest timeout among the requests.
+        """
         ...
 
     def latest(self, requests: Sequence[ProbeRequest]) -> Sequence[ProbeResult]:

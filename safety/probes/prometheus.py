@@ -98,7 +98,7 @@ def _single_value(data: _Data) -> tuple[float, float, str]:
         return 0.0, 0.0, f"the query returned a {data.result_type}; use an instant query that returns one number"
     if data.result_type == "vector" and len(data.result) != 1:
         if not data.result:
-            return 0.0, 0.0, "the query returned no series; to treat that as 0, append: or vector(0)"
+            return 0.0, 0.0, "the query returned no series; to treat that as 0, append `or vector(0)`"
         return (
             0.0,
             0.0,

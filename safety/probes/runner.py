@@ -54,7 +54,7 @@ class PendingProbe(Struct):
 
 
 class ProbeRunner(Struct):
-    """A thread-safe ``Prober``. ``spawn`` starts its worker threads, of which at most ``THREADS`` run at once.
+    """A thread-safe ``Prober``. ``spawn`` starts its worker threads, and at most ``THREADS`` run concurrently.
 
     Callers do not wait again for a check that has already timed out; they get an unknown result.
     """

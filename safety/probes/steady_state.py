@@ -17,7 +17,7 @@ ANY_TARGET = Target("", "", "", "", "", "", None, {})
 
 
 class SteadyStateProbe(Value):
-    """One probe of a steady state.
+    """One of the probes that define a steady state (a service's normal behaviour).
 
     ``tolerated``, ``grace`` and ``delay`` are described in simian_army/results/measurements.py. ``rate`` is the peak
     request rate of an HTTP probe, and ``name`` identifies the probe in results. The default name is derived from the
@@ -33,9 +33,9 @@ class SteadyStateProbe(Value):
 
 
 class SteadyState(Value):
-    """The probes of one monkey, game day or step. Calling the object runs each probe once.
+    """The steady-state probes of one monkey, game day or step. Calling the object runs each probe once.
 
-    ``default_target`` fills the placeholders in queries if the caller has no targets.
+    ``default_target`` provides the values for query placeholders if the caller passes no targets.
     """
 
     probes: tuple[SteadyStateProbe, ...]

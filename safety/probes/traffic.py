@@ -49,7 +49,7 @@ class ServiceClient(Value):
         return RequestSource(template, self.send, TIMEOUT, unit=unit, group=group)
 
     def send(self) -> Response:
-        """Send one HTTP request to the Service, or only open a connection if its address has no URL path."""
+        """Send one HTTP request to the Service. If the Service's address has no URL path, just open a connection."""
         started = self.clock.monotonic()
         try:
             status = self._exchange()
@@ -62,7 +62,7 @@ class ServiceClient(Value):
         return Response(status in SUCCESS, detail, took, is_throttled=status == TOO_MANY_REQUESTS)
 
     def _exchange(self) -> int | None:
-        """Send the request and return its status code. Without a URL path, only connect, and return None."""
+        """Send the request and return its status code. If there is no URL path, just connect and return None."""
         if not self.address.path:
             socket.create_connection((self.address.ip, self.address.port), TIMEOUT).close()
             return None

@@ -37,14 +37,14 @@ class BlackoutTimes(Protocol):
         ...
 
     def free_from(self, moment: datetime, zone: ZoneInfo) -> datetime | None:
-        """Return the first time at or after ``moment`` with no blackout, or None if it is over 400 days away.
+        """Return the first time at or after ``moment`` with no blackout, or None if there is none within 400 days.
 
         If the result is later than ``moment``, it is rounded up to a whole minute.
         """
         ...
 
     def describe(self, moment: datetime, zone: ZoneInfo) -> str:
-        """Describe this source of blackouts and the period in it that covers ``moment``."""
+        """Describe this source and the blackout period that covers ``moment``."""
         ...
 
 
@@ -192,7 +192,7 @@ def covering_windows(windows: Iterable[Window], moment: datetime, zone: ZoneInfo
 
 
 def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: ZoneInfo) -> datetime | None:
-    """Return the first time at or after ``moment`` that no window covers, or None if it is over 400 days away.
+    """Return the first time at or after ``moment`` that no window covers, or None if there is none within 400 days.
 
     Raises:
         CalendarError: a window could not be evaluated.

@@ -110,7 +110,7 @@ class CalendarEvents(Value):
         return min(events, key=lambda event: event.start, default=None)
 
     def _coming(self, moment: datetime, zone: ZoneInfo) -> Iterator[Event]:
-        """Yield the events of this month and the next twelve."""
+        """Yield the events in the month of ``moment`` and in the following twelve months."""
         months = [divmod(moment.year * 12 + moment.month - 1 + number, 12) for number in range(13)]
         return (event for year, month in months for event in self._month(year, month + 1, zone))
 
@@ -145,7 +145,7 @@ class CalendarEvents(Value):
         repetitions = chain.from_iterable(series.between(start, end) for series in self.query.series)
         found = list(islice(repetitions, MAX_OCCURRENCES + 1))
         if len(found) > MAX_OCCURRENCES:
-            raise ValueError(f"more than {MAX_OCCURRENCES} events in a month")
+            raise ValueError(f"there are more than {MAX_OCCURRENCES} events in a month")
         return [occurrence.as_component(keep_recurrence_attributes=False) for occurrence in found]
 
 
@@ -163,7 +163,10 @@ def _join(events: Iterable[Event]) -> Iterator[tuple[datetime, datetime]]:
 
 
 def _without_blanks_at_ends(text: str) -> str:
-    """Strip trailing whitespace from each line, except before a continuation line, where it is part of the value."""
+    """Strip trailing whitespace from each line, unless a continuation line follows.
+
+    Whitespace before a continuation line is part of the value.
+    """
     lines = text.replace("\r\n", "\n").split("\n")
     goes_on = [line[:1] in (" ", "\t") and bool(line.strip()) for line in [*lines[1:], ""]]
     return "\n".join(line if more else line.rstrip(" \t") for line, more in zip(lines, goes_on, strict=True))
@@ -251,7 +254,7 @@ def _check_zone(name: str, value: Any) -> None:
 
 
 def _count_repetitions(event: Any, now: datetime) -> int:
-    """Estimate an upper bound on the event's recurrences up to a year from ``now``."""
+    """Estimate an upper bound on how often the event recurs, counting until a year after ``now``."""
     return sum(_count_steps(rule, event["DTSTART"].dt, now) for rule in _as_list(event.get("RRULE")))
 
 
@@ -293,7 +296,8 @@ def _separate_copied_events(events: Iterable[Any]) -> None:
 def _add_zones_to_series_ends(calendar: Any) -> None:
     """Normalize each series' ``UNTIL`` to a date and time, interpreted in the series' time zone.
 
-    The library treats a floating time as UTC and a date as the start of that day, which drops the last occurrence.
+    The iCalendar library treats a floating time as UTC and a date as the start of that day, so it can drop the last
+    occurrence.
     """
     calendar_zone = ZoneInfo(str(calendar["X-WR-TIMEZONE"])) if "X-WR-TIMEZONE" in calendar else None
     for event in calendar.walk("VEVENT"):

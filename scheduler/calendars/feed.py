@@ -60,7 +60,10 @@ class CalendarFeed(Struct, eq=False):
         return bool(self._events_at(moment, zone))
 
     def free_from(self, moment: datetime, zone: ZoneInfo) -> datetime | None:
-        """Return the first time at or after ``moment`` that no event covers, or None if it is over 400 days away."""
+        """Return the first time at or after ``moment`` that no event covers.
+
+        Return None if there is no such time within 400 days.
+        """
         candidate = moment
         while (end := self._covered_until(candidate, zone)) > candidate:
             candidate = round_up_to_minute(end)
@@ -121,7 +124,7 @@ class CalendarFeed(Struct, eq=False):
         raise CalendarError(f"{error}; no faults start until the calendar can be read")
 
     def _age(self, fetched: FetchedCalendar) -> timedelta:
-        """Return the age of a fetched calendar. Setting the wall clock back does not reduce it."""
+        """Return the age of a fetched calendar. Setting the wall clock back does not reduce the age."""
         by_monotonic_clock = timedelta(seconds=self.clock.monotonic() - fetched.at_monotonic)
         return max(self.clock.now() - fetched.at, by_monotonic_clock)
 

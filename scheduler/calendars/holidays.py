@@ -32,12 +32,15 @@ class DaySet(Protocol):
         ...
 
     def name_of(self, day: date) -> str:
-        """Return the name of a day in the set, or an empty string if it has none."""
+        """Return the name of a day in the set, such as a holiday's name, or an empty string if the day has no name."""
         ...
 
 
 class YearlyRange(Value):
-    """An inclusive (month, day) range that recurs yearly. If ``last`` precedes ``first``, it spans the new year."""
+    """An inclusive (month, day) range that recurs yearly.
+
+    If ``last`` precedes ``first``, the range extends into the next year.
+    """
 
     first: tuple[int, int]
     last: tuple[int, int]
@@ -91,7 +94,7 @@ def _parse_month_and_day(text: str, whole_text: str) -> tuple[int, int]:
     except ValueError:
         hint = "; a date with a year belongs in `dates`" if re.match(r"\d{4}-", text) else ""
         raise ValueError(
-            f"{quoted(whole_text)} is not a day of the year: use MM-DD, such as 12-24 or 12-20..01-06{hint}"
+            f"{quoted(whole_text)} is not a valid day of the year: use MM-DD, such as 12-24 or 12-20..01-06{hint}"
         ) from None
     return month, day
 
@@ -136,7 +139,7 @@ def holidays_of_parts(public_holidays: PublicHolidays, years: Iterable[int]) -> 
 
 
 def _holidays_by_date(public_holidays: PublicHolidays, year: int) -> Mapping[date, str]:
-    """Return the holidays of a year.
+    """Return the holidays in the given year.
 
     Raises:
         CalendarError: the library has no data for that year.
@@ -150,14 +153,14 @@ def _holidays_by_date(public_holidays: PublicHolidays, year: int) -> Mapping[dat
     is_in_tables = tables.start_year <= year <= tables.end_year
     update = "" if is_in_tables else "update the holidays library, or "
     raise CalendarError(
-        f"{public_holidays}: the holidays of {year} are unknown (data covers {tables.start_year} to "
+        f"{public_holidays}: the holidays for {year} are unknown (the data covers {tables.start_year} to "
         f"{tables.end_year}); {update}list the holidays under `days` or `dates`"
     )
 
 
 @lru_cache(maxsize=256)
 def _load_holidays(public_holidays: PublicHolidays, year: int) -> Mapping[date, str]:
-    """Load a year's holidays from the ``holidays`` library. The result is empty if the library lacks that year."""
+    """Load a year's holidays from the ``holidays`` library. The result is empty if it has no data for that year."""
     import holidays
 
     subdivision = public_holidays.subdivision or None
@@ -192,8 +195,8 @@ def find_holidays_mistake(public_holidays: PublicHolidays) -> tuple[str, str, st
             message = f"{public_holidays.country} has no holidays of category {category!r}"
             return "categories", message, suggest_or_list(category, known)
     if not _load_holidays(public_holidays, tables.end_year):
-        message = f"the current holidays of {public_holidays.country} are unknown"
-        return "country", message, "remove the country, or list its holidays under `days` or `dates`"
+        message = f"no current holiday data is available for {public_holidays.country}"
+        return "country", message, "remove `holidays`, and list the holidays under `days` or `dates`"
     return "", "", ""
 
 

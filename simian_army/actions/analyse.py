@@ -42,7 +42,7 @@ def blocking_faults(context: Context) -> list[Attempt]:
 
 
 def _notifying(context: Context, note: Callable[[str], None]) -> AbstractContextManager[None]:
-    """Return a context that sends notifications about an analysis, unless a running agent will send them."""
+    """Return a context manager that sends an analysis's notifications, unless a running agent will send them."""
     if not any(Phase.ANALYSED in notice.on for notice in context.loaded.settings.notices):
         return nullcontext()
     try:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class ClusterHalt(Value):
-    """The result of annotating ``configmap`` (namespace/name).
+    """The result of setting the halt annotation on ``configmap``, which is given as namespace/name.
 
     ``error`` is empty on success. ``has_agent`` is True if an agent of this fleet holds the Lease in that cluster.
     """
@@ -37,14 +37,17 @@ class ClusterHalt(Value):
 
 
 def halt_cluster_agent(loaded: LoadedConfig, reason: str) -> ClusterHalt:
-    """Set the halt annotation on the ConfigMap in ``halt.namespace``, unless the context points to another cluster."""
+    """Set the halt annotation on the ConfigMap in ``halt.namespace``.
+
+    Nothing is changed if the kubeconfig context is found to point to a cluster other than ``cluster_uid``.
+    """
     halt, expected = loaded.settings.halt, loaded.settings.platforms.cluster_uid
     configmap = f"{halt.namespace}/{halt.configmap}"
     try:
         with closing(_connect(loaded)) as port:
             with suppress(Forbidden):  # halting the wrong cluster does less harm than failing to halt the right one
                 if expected and (found := port.cluster_uid()) != expected:
-                    raise WrongPlace(f"the context points to cluster {found}, but cluster_uid is {expected}")
+                    raise WrongPlace(f"the context points to cluster {found}, but `cluster_uid` is {expected}")
             port.set(halt.namespace, halt.configmap, reason)
             with suppress(SimianError):
                 return ClusterHalt(configmap, has_agent=bool(_lease_holder(loaded, port)))
@@ -54,11 +57,7 @@ def halt_cluster_agent(loaded: LoadedConfig, reason: str) -> ClusterHalt:
 
 
 def agent_with_other_ledger(context: Context) -> str:
-    """Return the name of the fleet's agent in the cluster if it does not use this ledger; otherwise an empty string.
-
-    Raises:
-        SimianError: the Lease or the ledger cannot be read.
-    """
+    """Return the name of the fleet's in-cluster agent if that agent uses another ledger, or else an empty string."""
     if not context.loaded.settings.halt.namespace:
         return ""
     with closing(_connect(context.loaded)) as port:
@@ -79,7 +78,7 @@ def revert_doubt(context: Context) -> str:
         return ""  # the revert itself reports an unreachable cluster
     problem = f"the agent {agent} has its own ledger"
     if not context.loaded.settings.watchdog.namespace:
-        return f"{problem}; set watchdog.namespace, so that its active faults can be listed"
+        return f"{problem}; set `watchdog.namespace` so that the agent's active faults can be listed"
     records = read_records(context.loaded, context.ledger, context.clock)
     if records.error:
         return f"{problem}, and the watchdog's records cannot be read: {records.error}"

@@ -44,7 +44,9 @@ def open_earlier(loaded: LoadedConfig, url: str) -> Iterator[EarlierLedger]:
     url, file = place
     present = parse_ledger_url(loaded, loaded.settings.ledger.get_secret_value())
     if present and (url == present[0] or (url.startswith(SQLITE) and _is_same_file(file, present[1]))):
-        raise UsageError(f"--from is the ledger configured in {loaded.file}: set `ledger` there to the new URL")
+        raise UsageError(
+            f"--from is the ledger configured in {loaded.file}: set `ledger` in that file to the new ledger's URL"
+        )
     try:
         ledger = SqlLedger.open_earlier(url, fleet_key(loaded), beside(file, "head"))
     except LedgerError as error:
@@ -78,7 +80,7 @@ def keep_agents_out(context: Context, earlier: EarlierLedger) -> Iterator[None]:
 
 
 def write_waiting(context: Context, earlier: EarlierLedger) -> None:
-    """Write the earlier ledger's spooled events, such as reverts during an outage, to the current ledger.
+    """Copy the events in the earlier ledger's spool file, such as reverts during an outage, to the current ledger.
 
     Raises:
         LedgerError: the events cannot be read or written.

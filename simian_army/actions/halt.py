@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 class Halted(Value):
     """The result of halting the fleet.
 
-    The halt is recorded in the ledger as ``event``. If that fails, the halt file is used instead, and ``ledger_error``
-    gives the reason.
+    The halt is recorded in the ledger as ``event``. If the ledger cannot be written, the halt file is used instead, and
+    ``ledger_error`` gives the reason.
 
     ``doubt`` explains why an agent may not see the halt. ``cluster_only`` is True if only the ConfigMap could be
     written.
@@ -55,7 +55,7 @@ def halt_fleet(loaded: LoadedConfig, reason: str, acting: str = "", *, look_for_
             halt_file(loaded).write(f"{why}, by {acting}" if acting else why)
         except SimianError as error:
             raise LedgerError(
-                f"nothing is halted: {ledger_error}; {error}: create that file manually"
+                f"nothing is halted: {ledger_error}; {error}. Create the halt file manually"
             ) from ledger_error
         return Halted(why, ledger_error=str(ledger_error))
 
@@ -69,7 +69,8 @@ def _doubt(context: Context) -> str:
         return f"no agent uses this ledger, and none was found in namespace {namespace}."
     if leader is None:
         return (
-            "no agent uses this ledger. If your agent runs in a cluster, set halt.namespace to its namespace and retry."
+            "no agent uses this ledger. If your agent runs in a cluster, set `halt.namespace` to its namespace "
+            "and retry."
         )
     if leader.config is None:
         return f"{leader.name} is the leader and may use another ledger. If so, run this command where the leader runs."
@@ -105,7 +106,7 @@ def _fleet_halts(answer: SourceAnswer) -> list[Halt]:
 
 
 def _lift(answers: Sequence[SourceAnswer], reason: str, now: datetime) -> tuple[list[str], list[str]]:
-    """Lift every fleet-wide halt. Return the sources whose halt was lifted, and the errors from the rest."""
+    """Lift every fleet-wide halt. Return the sources whose halt was lifted, and the errors from the other sources."""
     lifted: list[str] = []
     failed: list[str] = []
     for answer in answers:

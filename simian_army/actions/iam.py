@@ -31,7 +31,8 @@ def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Ma
     ``faults`` names additional faults that game days need.
 
     Raises:
-        UsageError: nothing needs AWS, or a fault is for another platform; PluginError: a fault is not installed.
+        UsageError: nothing needs AWS, or a fault is for another platform.
+        PluginError: a fault is not installed.
     """
     probes = [*settings.probes().values(), *settings.comparisons.values()]
     signed = sorted({(probe.sigv4, _SIGNED[probe.kind]) for probe in probes if probe.sigv4})
@@ -39,7 +40,7 @@ def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Ma
     section = settings.platforms.aws
     if section is None or section.embedded:
         if faults or not own:
-            raise UsageError("the configuration has no AWS account: add platforms.aws with its regions")
+            raise UsageError("the configuration has no AWS account: add `platforms.aws` with its regions")
         return {AGENT: own}
     reach = Reach(settings.fleet, section.regions, section.accounts)
     actions = {*_of_faults(settings, faults), *reads_for(listed_by(settings, AWS)), *map(_of_probe, probes)} - {""}

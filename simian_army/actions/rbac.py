@@ -1,4 +1,4 @@
-"""Translate the configuration into the RBAC permissions that it needs: for `simian rbac`, and for the Helm chart."""
+"""Translate the configuration into the RBAC permissions that it needs, for `simian rbac` and the Helm chart."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 class RbacRequest(Value):
     """The options of `simian rbac`, apart from the configuration.
 
-    - ``home``: the namespace that the fleet's pods will run in. ``deployments``: the names of their Deployments.
+    - ``home``: the namespace that the fleet's pods will run in.
+    - ``deployments``: the names of the fleet's Deployments.
     - ``faults``: faults that game days need in addition to those of the monkeys.
     - ``owners``: the API group and resource of each custom workload that owns pods.
     """
@@ -43,10 +44,12 @@ class RbacRequest(Value):
 def manifests(loaded: LoadedConfig, request: RbacRequest, accounts: Sequence[Account]) -> list[dict[str, Any]]:
     """Return each service account with the minimal roles and bindings that the configuration needs.
 
-    For GameDay objects, the result also includes the CustomResourceDefinition and unbound roles for teams.
+    If the fleet uses GameDay objects, the result also includes the CustomResourceDefinition and unbound roles for
+    teams.
 
     Raises:
-        UsageError: no cluster is configured; PluginError: a requested fault is not installed.
+        UsageError: no cluster is configured.
+        PluginError: a requested fault is not installed.
     """
     needs, defaults = permission_needs(loaded, request), cluster_settings(loaded, home=request.home).own_defaults
     objects = [obj for account in accounts for obj in account_objects(account, permissions_for(account.program, needs))]
@@ -65,7 +68,8 @@ def permission_needs(loaded: LoadedConfig, request: RbacRequest) -> PermissionNe
     """Collect the settings, faults and selectors that determine which RBAC permissions are needed.
 
     Raises:
-        UsageError: no cluster is configured; PluginError: a requested fault is not installed.
+        UsageError: no cluster is configured.
+        PluginError: a requested fault is not installed.
     """
     cluster = cluster_settings(loaded, home=request.home)
     own = replace(cluster.own, home=request.home, deployments=request.deployments)

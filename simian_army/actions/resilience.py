@@ -47,7 +47,8 @@ class WorkloadTest(Struct):
 
         Raises:
             UsageError: the workload is unknown, or the agent has a different configuration or does not respond.
-            Refused: another command leads the fleet. AgentGone: the agent stopped during the tests.
+            Refused: another command leads the fleet.
+            AgentGone: the agent stopped during the tests.
         """
         dry_run = self.dry_run or self.context.loaded.settings.dry_run
         with self._through_agent() if not dry_run and self._has_agent() else self._here(dry_run=dry_run) as run:
@@ -84,7 +85,7 @@ class WorkloadTest(Struct):
             self._follow(run, threading.Event())
 
     def _wait_for_start(self, request: AuditEvent) -> str:
-        """Return the id of the run, once the agent has created the test pod or denied the test."""
+        """Return the run ID once the agent has created the test pod or denied the test."""
         context, newest, has_responded = self.context, request.seq, False
         watch, deadline = AgentWatch(context.lease, context.clock), request.at + 3 * COMMAND_TIMEOUT
         while has_responded or context.clock.now() < deadline:

@@ -1,4 +1,4 @@
-"""Revert the faults of one run, or of all runs, before their deadline, for `simian revert` and the console.
+"""Revert faults before their deadline, in one run or in all runs, for `simian revert` and the console.
 
 An active fault is recorded in three places: the ledger, a signed mark on its target, and a watchdog record in a folder
 or a Secret. If the ledger is unavailable, the marks and records are enough. An empty ``run`` means all runs.
@@ -34,7 +34,7 @@ class Reverted(Value):
 
     ``held`` counts the faults that are still active, and ``ended`` has the last event of each fault that has ended.
 
-    ``doubts`` gives reasons why more faults may be active, such as a read failure or a refusal by the agent.
+    ``doubts`` gives reasons why other faults may still be active, such as a read failure or a refusal by the agent.
     ``others`` are faults of other runs that were also reverted, because no process was managing them. ``elsewhere`` has
     one message for each active fault in another cluster, account or server.
     """
@@ -101,7 +101,7 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
 
 
 def also_reverted(event: AuditEvent) -> str:
-    """Explain why another run's fault was reverted too."""
+    """Return a message that explains why another run's fault was also reverted."""
     return f"also reverted: {target_name(event)} (run {event.run}), because no process was managing it"
 
 
@@ -165,8 +165,8 @@ def _has_events(context: Context, run: str, start: int) -> bool:
 class LeftWithoutLedger(Value):
     """The result of a revert without the ledger.
 
-    ``left`` are the faults that were not reverted, ``doubts`` describes read failures and old marks that need an
-    operator's decision, and ``unwritten`` has the errors from recording the reverts.
+    ``left`` lists the faults that were not reverted, ``doubts`` describes read failures and old marks that need an
+    operator's decision, and ``unwritten`` lists the errors that occurred while recording the reverts.
     """
 
     left: Sequence[RevertedFault]

@@ -115,7 +115,10 @@ def open_sandbox() -> Iterator[Sandbox]:
 
 @contextmanager
 def watchdog_in_thread(loaded: LoadedConfig) -> Iterator[None]:
-    """Run the watchdog in a thread, because a separate process would keep trying to reach a killed sandbox."""
+    """Run the watchdog in a thread so that it stops with the sandbox.
+
+    A separate process would keep trying to reach the sandbox's servers after the sandbox was killed.
+    """
     with run_watchdog(loaded, until_idle=False) as watchdog, ThreadPoolExecutor(1) as thread:
         thread.submit(watchdog.run)
         try:

@@ -51,9 +51,9 @@ def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
 
 
 def held_elsewhere(loaded: LoadedConfig) -> list[str]:
-    """Return a message for each active fault that neither the agent nor this configuration can reach.
+    """Return a message for each active fault that neither the agent nor this process can reach.
 
-    Returns nothing if the ledger or the platforms cannot be used: a halt must work without them.
+    Return an empty list if the ledger or the platforms are unavailable, because a halt must work without them.
     """
     with suppress(SimianError), open_context(loaded) as context, ExitStack() as closing:
         held = [intent for intent, _ in context.ledger.open_faults() if IntentData.of(intent).is_held]

@@ -43,7 +43,7 @@ class AfterRollouts(Struct):
 
     - ``schedules``: the ``after: rollout`` schedules, by monkey name. ``zone`` is the time zone of their windows.
     - ``_rolling``: the uids of workloads that have not settled on their new revision yet.
-    - ``_awaited``: the runs that are waiting for ``rest`` to pass or for their ``between`` window.
+    - ``_awaited``: the runs that are waiting for the ``rest`` period to end or their ``between`` window to open.
     """
 
     agent: Agent
@@ -104,7 +104,7 @@ class AfterRollouts(Struct):
         self._numbers = numbers
 
     def _had_faults(self, within: timedelta) -> set[str]:
-        """Return the ids of the targets on which a fault began or ended recently."""
+        """Return the IDs of the targets on which a fault began or ended no more than ``within`` ago."""
         events = self._context.ledger.query(since=self._context.clock.now() - within)
         real = (event for event in events if event.phase in FAULT_PHASES and not event.dry_run)
         return {event.target for event in real if AnyData.of(event).fault != TEST_POD}
@@ -134,7 +134,7 @@ class AfterRollouts(Struct):
         self._awaited = {awaited.run.id: awaited for awaited in found if awaited.run.entry in self.schedules}
 
     def _run_if_due(self, awaited: AwaitedRun, revision: Revision | None) -> None:
-        """Run the monkey once the workload has been stable for ``rest`` and the schedule's time window is open."""
+        """Run the monkey if the workload has been stable for the ``rest`` period and the schedule's window is open."""
         run, uid, clock = awaited.run, awaited.workload.id, self._context.clock
         if revision is None:
             self._give_up(awaited, "the workload no longer exists")

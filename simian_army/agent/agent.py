@@ -86,7 +86,7 @@ class Agent(Struct):
     - ``make_trigger`` creates the scheduler's trigger, which calls ``fire``, ``skip`` and ``failed``.
     - ``make_approval_watcher`` creates the task that injects pending faults once they are approved.
     - ``entry_for_step`` returns the monkey for a game day step, given the step's JSON from a request.
-    - ``settings`` is the configuration that a command must also have in order to request a run.
+    - ``settings`` holds the settings that a command's configuration must match in order to request a run.
     - ``search_ahead`` prefetches the candidate targets for upcoming runs.
     - ``make_immune_system`` makes the task that monitors workloads after faults and rollouts; None if it is off.
     - ``make_rollout_watcher`` makes the task that runs monkeys after rollouts; None if no monkey uses it.
@@ -124,7 +124,7 @@ class Agent(Struct):
         return RequestHandler(self.recovery, self.force_close)
 
     def run(self) -> int:
-        """Alternate between standby and leading until ``stopping`` is set.
+        """Run as either a standby or the leader until ``stopping`` is set.
 
         Active faults are reverted on time in both states, but only the leader injects new ones. Return the number of
         faults that could not be reverted at shutdown.
@@ -145,7 +145,7 @@ class Agent(Struct):
         return len(still_held)
 
     def _stand_by(self) -> datetime | None:
-        """Wait for the leader lease. Return when the successful attempt to acquire it began, or None on shutdown."""
+        """Wait for the leader lease. Return the start time of the attempt that acquired it, or None on shutdown."""
         context, logged = self.context, set[bool]()
         # Read first: commands may see us as the leader, and send requests, before try_acquire() returns.
         tried_at = context.clock.now()

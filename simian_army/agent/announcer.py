@@ -66,7 +66,7 @@ class Announcer(Struct):
     - ``upcoming``: yields a monkey's scheduled run times after a given time. ``zone`` is the fleet's time zone.
     - ``_decided``: the runs that no longer need an announcement, by monkey and time.
     - ``_problems``: why a run could not be announced yet.
-    - ``_told``: the events that record sent notifications and have not been written to the ledger yet.
+    - ``_told``: the events for notifications that have been sent but not yet recorded in the ledger.
     """
 
     agent: Agent
@@ -108,13 +108,13 @@ class Announcer(Struct):
         return {name: entry.announce for name, entry in self.agent.entries.items() if entry.announce}
 
     def _decide(self, name: str, at: datetime, now: datetime) -> bool:
-        """Announce a run or skip it. Return False if this must be retried on the next ``run_once`` call."""
+        """Announce a run or skip it. Return False if the next ``run_once`` call should try again."""
         length, run = self._lengths()[name], self.agent.engine.new_run(self.agent.entries[name], at)
         ledger = self._context.ledger
         if announced_for(ledger, run) or any(event.phase in BEGUN for event in ledger.query(run=run.id)):
             return True
         if at - now < length - min(MAX_DELAY, length / 2):
-            reason = self._problems.pop((name, at), f"there was no leader {span(length)} before the run")
+            reason = self._problems.pop((name, at), f"no agent was the leader {span(length)} before the run")
             self._drop(run, f"the targets' owners could not be notified in time: {reason}")
             return True
         try:
@@ -205,8 +205,8 @@ class AudienceGuard(Value):
         for owners in _by_owners([replace(scene.fault, others=scene.blast_radius or ())]):
             if not self.audience.hears(Phase.ANNOUNCED, owners):
                 whose = f"the owner {', '.join(owners)}" if owners else "targets without an owner"
-                fix = Fix("setting", f"add an entry to notices for {whose}", "notices")
-                reason = f"no one would be notified: no entry in notices covers the announced event for {whose}"
+                fix = Fix("setting", f"add an entry to `notices` for {whose}", "notices")
+                reason = f"no one would be notified: no entry in `notices` covers the `announced` event for {whose}"
                 return Verdict(self.name, allowed=False, reason=reason, fix=fix)
         return Verdict(self.name, allowed=True, reason="the target's owners would be notified")
 
@@ -222,7 +222,10 @@ class FaultsByOwner(NamedTuple):
 
 
 def _by_owners(faults: Iterable[Fault]) -> Mapping[tuple[str, ...], FaultsByOwner]:
-    """Group faults by the owners to notify. A target without an owner is included only if nothing else is affected."""
+    """Group faults by the owners to notify.
+
+    A fault's own target is left out if it has no owner and the fault also harms other targets.
+    """
     found: dict[tuple[str, ...], FaultsByOwner] = {}
     for fault in faults:
         target = replace(fault.target, facts={key: fact for key, fact in fault.target.facts.items() if key != OWNERS})

@@ -38,8 +38,8 @@ GUARD = "approval"
 class ApprovalWatcher(Struct):
     """Injects pending faults once they are approved, and denies those that are not approved in time.
 
-    ``only`` limits the watcher to one run; empty means all runs. ``readers`` has each platform's approval reader, by
-    platform name.
+    ``only`` limits the watcher to one run; an empty string means all runs. ``readers`` maps each platform's name to its
+    approval reader.
     """
 
     engine: Engine
@@ -76,7 +76,8 @@ class ApprovalWatcher(Struct):
     def _handle(self, pending: PendingApproval, approvals: dict[ApprovalObject, Approval | None]) -> None:
         """Inject a pending fault if it is approved, or deny it if it has expired.
 
-        ``approvals`` caches the annotations read in this round, because several faults can share one object.
+        ``approvals`` caches the annotations read during the current ``run_once`` call, because several faults can share
+        one object.
         """
         too_late = self.engine.context.clock.now() >= pending.until
         if pending.annotated not in approvals and not too_late:

@@ -29,7 +29,7 @@ A restarted or replacement agent takes over within that time.
 
 
 class AgentWatch(Struct):
-    """Detects whether the agent stops while a command is waiting for it. Times are in monotonic seconds."""
+    """Lets a waiting command detect that the agent has stopped. Times are in monotonic seconds."""
 
     lease: Lease
     clock: Clock
@@ -64,8 +64,8 @@ class AgentWatch(Struct):
 class AgentClient(Value):
     """Writes requests for the agent that holds the lease, and reads its responses.
 
-    ``settings`` are the digests of this command's configuration (see ``compared_settings.py``). A request
-    for a run needs them; a revert does not, because it is always safe.
+    ``settings`` are the digests of this command's configuration (see ``compared_settings.py``). A request for a run
+    needs these digests. A request for a revert does not, because reverting is always safe.
     """
 
     ledger: Ledger

@@ -1,7 +1,7 @@
 """Before a run is accepted, check that the command and the agent agree on the settings that affect faults.
 
 Both sides compute a digest of each such setting (`config/compared_settings.py`). The agent publishes its digests in the
-CONFIGURED event, and a command's request includes the digests that the command compared.
+CONFIGURED event, and a command's request includes the command's own digests.
 """
 
 from __future__ import annotations
@@ -30,7 +30,9 @@ class ComparedSettings(Value):
         return [key for key in {**self.digests, **others} if self.digests.get(key) != others.get(key)]
 
     def check(self, request: AuditEvent, config: str) -> None:
-        """Verify that a run request matches this agent's settings. ``config`` is the digest of the whole file.
+        """Verify that a run request matches this agent's settings.
+
+        ``config`` is the digest of the agent's entire configuration file.
 
         Raises:
             UsageError: the settings differ, or the request does not include them.
@@ -38,7 +40,7 @@ class ComparedSettings(Value):
         asked = RequestData.of(request).settings
         if asked is None and request.config != config:  # earlier versions send only the file's digest
             raise UsageError(
-                "the command comes from an earlier version, so the agent cannot verify that the command's "
+                "the command was sent by an earlier version of simian, so the agent cannot verify that the command's "
                 f"configuration matches {self.file}: use the same version as the agent"
             )
         if different := self.different(asked) if asked is not None else []:

@@ -71,10 +71,12 @@ def _publish(fleet: FleetAccess, data: ConfigData) -> None:
 class ConfigInForce(Value):
     """An agent's active configuration, compared with this command's.
 
-    - ``file``: its path on the agent's machine. ``since``: when the agent loaded it.
-    - ``dry_run``: the agent injects nothing. ``by_command``: the leader is a standalone command, not an agent.
-    - ``is_this_file``: all values are the same. ``different``: the differing keys that affect which faults are
-      injected.
+    - ``file``: the configuration's path on the agent's machine.
+    - ``since``: when the agent loaded the configuration.
+    - ``dry_run``: the agent injects nothing.
+    - ``by_command``: the leader is a standalone command, not an agent.
+    - ``is_this_file``: all values in the two configurations are the same.
+    - ``different``: the keys that differ, among those that affect which faults are injected.
     - ``refused``: why the agent rejected a newer version of its file; empty if it uses the latest version.
     - ``decided``: when the agent last loaded or rejected a version.
     """
@@ -97,8 +99,8 @@ class ConfigInForce(Value):
         since = f"since {self.since.astimezone(zone):%Y-%m-%d %H:%M %Z}"
         if self.refused:
             return (
-                f"the agent rejected a newer {self.file}, and still uses the version that has been active {since}: "
-                f"{self.refused}"
+                f"the agent rejected a newer {self.file}, and still uses the version that has been active {since}. "
+                f"The error was: {self.refused}"
             )
         if self.is_this_file:
             return f"this file has been active {since}"
@@ -182,7 +184,8 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
     """Return a client for requesting a live run from the agent; None if no agent is running.
 
     Raises:
-        UsageError: the agent's configuration differs or is unknown. Refused: the leader is another command.
+        UsageError: the agent's configuration differs or is unknown.
+        Refused: the leader is another command.
         SimianError: it is unknown whether an agent is running.
     """
     agent = find_leader(fleet)
@@ -198,7 +201,7 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
         )
     if config.by_command:
         raise Refused(
-            f"{agent.name} is injecting faults with a command such as `simian once`. "
+            f"a command such as `simian once` ({agent.name}) is injecting faults. "
             "Try again when it has finished, or add --dry-run"
         )
     if config.different and config.refused and config.file == settings.file:

@@ -18,7 +18,10 @@ from simian_army.engine.hold import FaultHolder
 
 
 class ObjectGetter(Protocol):
-    """A platform that can read a target's object. All built-in platforms can, but `Platform` does not require it."""
+    """A platform that can fetch the object behind a target.
+
+    All built-in platforms can do this, but the `Platform` protocol does not require it.
+    """
 
     def get(self, target: Any) -> dict[str, Any] | None:
         """Return the target's current object; None if it no longer exists."""
@@ -69,7 +72,10 @@ class ForceClose(Value):
         kind = self.fault_holder.context.kinds.get(fault.kind)
         platform = self.platforms.get(fault.target.platform)
         if kind is None or platform is None:
-            yield f"fault kind {fault.kind} or platform {fault.target.platform} is not available: check manually"
+            yield (
+                f"fault kind {fault.kind} or platform {fault.target.platform} is not available: "
+                "check the target manually"
+            )
             return
         yield from leftovers(kind, platform, fault, event.run)
 
@@ -126,7 +132,7 @@ def _describe_mark(platform: Platform, fault: Fault, run: str) -> str:
     mark = marks[0]
     if mark is None:
         return "the target has a mark that this fleet did not sign, or that cannot be read"
-    return "the target still has our mark" if mark.run == run else f"the target has the mark of another run, {mark.run}"
+    return "the target still has our mark" if mark.run == run else f"the target has another run's mark ({mark.run})"
 
 
 def _value_at(obj: Any, path: str) -> Any:

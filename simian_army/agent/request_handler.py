@@ -1,4 +1,4 @@
-"""Read requests to the leader, and handle the kinds that every leader accepts: reverting and closing faults.
+"""Read requests to the leader, and handle those that every leader accepts: requests to revert or close faults.
 
 A request is a ledger event written by a command, and the response is an event that refers to the request's row. The
 leader is either an agent or a standalone command such as `simian once`. Only an agent accepts requests for runs.
@@ -95,8 +95,8 @@ def _run_id(request: AuditEvent) -> str:
 class RequestReader(Struct):
     """Reads and dispatches the requests to this leader.
 
-    - ``begin_other`` starts a request that only an agent accepts, such as a run, or raises an error.
-    - ``start`` runs a slow request, either inline or in another thread.
+    - ``begin_other`` starts work that only an agent accepts, such as a run, or raises an error.
+    - ``start`` handles a slow request, either inline or in another thread.
     - ``_last``: the ledger row that was read last.
     """
 
@@ -135,7 +135,7 @@ class RequestReader(Struct):
                 )
 
     def _reverts_of_held_faults(self) -> list[AuditEvent]:
-        """Return the revert requests that were written after the oldest fault that is still active."""
+        """Return the revert requests that were written after the oldest active fault began."""
         ledger, held = self.handler.ledger, {fault.key for fault in self.handler.recovery.fault_holder.held()}
         first = next((event.seq for event, _ in ledger.open_faults() if (event.run, event.target) in held), None)
         return [] if first is None else list(filter(_is_revert, ledger.query(phase=Phase.REQUESTED, after=first)))

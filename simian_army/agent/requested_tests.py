@@ -1,4 +1,4 @@
-"""Build the built-in monkey that runs `simian test`, so that the configuration does not have to define one."""
+"""Create the built-in monkey that runs `simian test`, so that the configuration does not have to define one."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def entry_for_test(
         UsageError: no cluster is configured.
     """
     if TEST_POD not in kinds:
-        raise UsageError("`simian test` needs a cluster: add platforms.kubernetes to the configuration")
+        raise UsageError("`simian test` needs a cluster: add `platforms.kubernetes` to the configuration")
     *before, _ = workload.rpartition(" ")[2].split("/")
     # The whole namespace is searched, so that a misspelled name gets a suggestion.
     scopes = (before[-1],) if before and (" " in workload or not _is_kind(before[-1])) else ("*",)

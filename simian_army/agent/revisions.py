@@ -56,7 +56,8 @@ class Release(Value):
     """The software that one revision of a workload runs.
 
     - ``revision``: the revision number, or for a StatefulSet the name of its ControllerRevision.
-    - ``images``: the image of each container. ``commit``: the commit named in the annotations, or empty.
+    - ``images``: the image of each container.
+    - ``commit``: the commit named in the annotations, or empty.
     - ``pod_hash``: the hash that identifies the revision in an Argo Rollout's status.
     """
 
@@ -70,7 +71,7 @@ class Revision(Value):
     """A workload with its newest release.
 
     - ``rolls_out``: some of the workload's pods do not run this revision yet, or the rollout has failed.
-    - ``rests``: all pods run this revision and are available. While a single pod is being replaced, both this and
+    - ``rests``: all pods run this revision and are available. While a single pod is being replaced, both ``rests`` and
       ``rolls_out`` are False.
     - ``is_ahead``: the pod template may be newer than the revision, because the workload is paused or is stopping its
       old pods, or because its controller has not caught up.
@@ -101,8 +102,8 @@ class Revision(Value):
 class RevisionReader(Struct):
     """Lists a cluster's workloads and their revisions. All tasks that watch rollouts share one reader.
 
-    - ``optional``: which of the workload kinds in ``OPTIONAL`` to read. ``left_out`` has the last error for each
-      unreadable kind.
+    - ``optional``: which of the workload kinds in ``OPTIONAL`` to read.
+    - ``left_out``: the last error for each kind that could not be read.
     - ``commit_annotations``: the annotations that may hold a release's commit.
     - ``_releases``: a cache of ReplicaSets and ControllerRevisions, by kind and uid. A workload's entries are refreshed
       only when its state changes.
@@ -243,7 +244,8 @@ def pod_hash_of(replica_set: Json) -> str:
 def name_revision(cluster: Kubernetes, revision: Revision) -> tuple[str, bool]:
     """Return the name of a revision's ReplicaSet or ControllerRevision, and whether it is the workload's newest.
 
-    A rollout creates a new object. ``kubectl rollout undo`` reuses an earlier one, which a Deployment renumbers.
+    A normal rollout creates a new object, whereas ``kubectl rollout undo`` reuses an earlier one. A Deployment gives
+    the reused object a new revision number.
 
     Raises:
         PlatformError: the revisions cannot be listed, or this revision is not among them.
@@ -275,7 +277,7 @@ def _kept_by_owner(cluster: Kubernetes, kind: str, namespace: str) -> Mapping[st
 
 
 def _list_kept(cluster: Kubernetes, kind: str, namespace: str) -> Iterator[tuple[str, str, dict[str, Any]]]:
-    """Yield the owner's uid, the revision and the object, for each ReplicaSet or ControllerRevision in a namespace."""
+    """Yield (owner uid, revision, object) for each ReplicaSet or ControllerRevision in a namespace."""
     labels = ARGO_HASH if kind == ARGO else ""
     for obj in cluster.list_namespace("replicaset" if kind in NUMBERS else "controllerrevision", namespace, labels):
         metadata = obj["metadata"]

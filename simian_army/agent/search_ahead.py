@@ -64,7 +64,8 @@ class SearchAhead(Struct):
     def found(self, name: str, at: datetime) -> FoundCandidates | None:
         """Return this run's candidates. Wait for a search in progress, because a new one would take longer.
 
-        Return None if no search was started, or it failed or has expired. The run must then do its own search.
+        Return None if no search was started, or if the search failed or its result has expired. The run must then do
+        its own search.
         """
         begun = self._begun.pop((name, at), None)
         if begun is None or self.clock.monotonic() - begun.since > MAX_AGE:

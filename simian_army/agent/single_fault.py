@@ -24,7 +24,8 @@ def for_one_fault(entry: ConfiguredMonkey, fault: str, kinds: Mapping[str, Fault
         return entry
     faults = entry.monkey.needs.faults
     if fault not in faults:
-        hint = suggest(fault, dict.fromkeys(faults)) or f"it has {', '.join(faults) or 'none, because it is read-only'}"
+        available = f"its faults are: {', '.join(faults)}" if faults else "it is read-only and injects no faults"
+        hint = suggest(fault, dict.fromkeys(faults)) or available
         raise UsageError(f"monkey {entry.name} has no fault {fault}; {hint}")
     target_kinds = FaultOptions.of(kinds[fault]).target_kinds
     selectors = tuple(selector for selector in entry.selectors if selector.kind in target_kinds)

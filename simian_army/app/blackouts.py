@@ -43,7 +43,10 @@ def fixed_windows(loaded: LoadedConfig, clock: Clock) -> tuple[BlackoutWindow, .
 
 
 def is_blackout(guard: BlackoutGuard, clock: Clock) -> bool:
-    """Return True during a fleet-wide blackout, which ends active faults and stops injections in progress."""
+    """Return True if a fleet-wide blackout is in effect.
+
+    Such a blackout ends active faults and stops injections that are in progress.
+    """
     windows = [window for window in guard.windows if not window.monkeys]
     return bool(covering_windows(windows, clock.now(), guard.zone))
 

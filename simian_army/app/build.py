@@ -76,7 +76,8 @@ def build_app(
 def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -> Iterator[App]:
     """Add the engine to a fleet, so that it can inject faults.
 
-    ``start_watchdog`` starts a watchdog when the first fault needs one, by default as a separate process.
+    ``start_watchdog`` starts a watchdog when the first fault needs one. By default, the watchdog runs as a separate
+    process.
 
     Raises:
         ConfigError: there is nowhere to store the watchdog's records.

@@ -30,7 +30,7 @@ KUBERNETES = "kubernetes"
 
 
 def kubernetes_of(platforms: Mapping[str, Platform]) -> Kubernetes | None:
-    """Return the cluster among the connected platforms; None if none is configured."""
+    """Return the connected Kubernetes platform, or None if no cluster is configured."""
     return cast("Kubernetes | None", platforms.get(KUBERNETES))
 
 

@@ -105,7 +105,9 @@ def read_config_for_reading(path: Path) -> LoadedConfig:
 
 
 def read_config_for_revert(path: Path) -> tuple[LoadedConfig, tuple[Mistake, ...]]:
-    """Read only the configuration that a revert needs. Return it along with the errors in the omitted parts.
+    """Read only the parts of the configuration that a revert needs.
+
+    Return that configuration, along with any errors in the parts that were left out.
 
     Raises:
         ConfigError: a part that a revert needs is invalid.

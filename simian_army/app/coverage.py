@@ -238,7 +238,10 @@ class _Table(Value):
         return ask_guard(guard, self._scene(use, "", kind, target))
 
     def _cell_without_result(self, faults: Sequence[_ConfiguredFault], consent: Verdict, candidate: _Candidate) -> Cell:
-        """Explain why a fault has never run on a workload. ``faults`` has one entry per monkey with that fault."""
+        """Return a cell that explains why a fault has never run on a workload.
+
+        ``faults`` has one entry for each monkey that injects that fault.
+        """
         if not faults:
             return Cell("never run", "no monkey selects this workload" if consent.allowed else consent.reason)
         cells = [self._why_not_run(fault, candidate) for fault in faults]
@@ -253,7 +256,7 @@ class _Table(Value):
         return Cell("never run", f"monkey {entry.name} only does dry runs" if self.context.is_dry_run(entry) else "")
 
     def _lasting_denial(self, fault: _ConfiguredFault, target: Target) -> Verdict | None:
-        """Return a guard's denial that is caused by the configuration or the manifest, and so will not expire."""
+        """Return a permanent denial, which results from the configuration or the manifest; None if there is none."""
         scene, guards = self._scene(fault.entry.use, fault.entry.name, fault.kind, target), self.context.guards
         verdicts = (ask_guard(guard, scene) for guard in guards.early if guard.name not in guards.temporary)
         denial = next((verdict for verdict in verdicts if not verdict.allowed), None)
@@ -266,6 +269,6 @@ def _short_name(workload: Target) -> str:
 
 
 def _with_unique_names(rows: Sequence[WorkloadCoverage]) -> list[WorkloadCoverage]:
-    """Rename rows that would have the same name, such as a Deployment and a StatefulSet, to their full IDs."""
+    """Name rows by their full IDs if their names clash, as a Deployment's and a StatefulSet's can."""
     counts = Counter(row.name for row in rows)
     return [row if counts[row.name] == 1 else replace(row, name=row.id) for row in rows]

@@ -60,7 +60,7 @@ def open_steady_states(
 ) -> Iterator[SteadyStates]:
     """Yield the monitors for the steady states that a game day file defines.
 
-    If ``connected`` is not given and a probe needs a platform, this connects to the platforms.
+    If ``connected`` is not given and a probe needs a platform, this function connects to the platforms.
 
     Raises:
         ConfigError: the file is invalid, or names a platform that is not configured.
@@ -83,7 +83,10 @@ def open_steady_states(
 
 @contextmanager
 def open_monitors(context: Context, build: Callable[[ProbeRunner], Mapping[int, Measure]]) -> Iterator[SteadyStates]:
-    """Yield monitors for the steady states that ``build`` returns, by step number. Key 0 is the whole game day."""
+    """Yield monitors for the steady states that ``build`` returns.
+
+    ``build`` returns the steady states by step number, with 0 for the game day as a whole.
+    """
     clock, outbox = context.clock, Outbox(context.ledger, context.spool)
     with closing(ProbeRunner(clock)) as runner:
         measures = build(runner)

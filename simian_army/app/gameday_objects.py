@@ -38,7 +38,10 @@ NAMED = 5
 
 
 def game_day_controller(app: App) -> Controller | None:
-    """Return the controller for GameDay objects, or None without a cluster or ``game_day_objects.monkeys``."""
+    """Return the controller for GameDay objects.
+
+    Return None if no cluster is configured, or if ``game_day_objects.monkeys`` is empty.
+    """
     context, cluster = app.context, kubernetes_of(app.platforms)
     section = context.loaded.settings.game_day_objects
     if not (section.monkeys and cluster):

@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 class GuardInputs(Value):
     """The inputs for creating guards: the settings, and the loaded faults, platforms and monkeys by name.
 
-    ``blackouts`` and ``probes`` are guards that are built earlier, because other components need them.
+    ``blackouts`` and ``probes`` are guards that have already been built, because other components also need them.
     """
 
     settings: Settings
@@ -78,7 +78,7 @@ class GuardInputs(Value):
 
     @property
     def only_proxies(self) -> bool:
-        """True if all targets are proxies, which have no labels or age and are never part of Simian Army itself."""
+        """True if all targets are proxies. A proxy has no labels or age, and is never part of Simian Army itself."""
         return self.settings.platforms.given.keys() == {"toxiproxy"}
 
 
@@ -137,7 +137,7 @@ def configured_identities(settings: Settings) -> dict[str, frozenset[str]]:
 
 
 def _consent_labels(safety: Safety) -> tuple[ForeignLabel, ...]:
-    """Return other tools' labels and annotations that count as an opt-in."""
+    """Return the labels and annotations from other tools that also count as an opt-in."""
     return tuple(
         ForeignLabel(label.key, label.value, label.faults, bool(label.annotation), label.on_workload)
         for label in safety.opt_in.also

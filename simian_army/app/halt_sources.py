@@ -45,7 +45,8 @@ def open_halts(
 ) -> Iterator[HaltReader]:
     """Open the fleet's halt sources, for a command that does not build the application.
 
-    Without a ``context`` the ledger is opened here; if the ledger is down, the other sources still work.
+    If no ``context`` is given, this function opens the ledger itself. If the ledger is down, the other sources still
+    work.
     """
     with ExitStack() as closing:
         ledger_source: HaltSource
@@ -109,6 +110,6 @@ def _cluster_sources(loaded: LoadedConfig, port: HaltAnnotations | None) -> list
 
 
 def _uses_configmap(loaded: LoadedConfig) -> bool:
-    """Return True if a ConfigMap can halt the fleet, which needs in-cluster credentials or ``halt.namespace``."""
+    """Return True if a ConfigMap can halt the fleet. This requires in-cluster credentials or ``halt.namespace``."""
     kubernetes = loaded.settings.platforms.kubernetes
     return bool(loaded.settings.halt.namespace) or (kubernetes is not None and kubernetes.context == IN_CLUSTER)

@@ -23,7 +23,7 @@ from simian_army.safety.probes.runner import ProbeRunner
 
 
 def revision_reader(app: App) -> RevisionReader | None:
-    """Return the workload reader that all rollout watchers share, or None without a cluster."""
+    """Return the workload reader that all rollout watchers share, or None if no cluster is configured."""
     cluster, section = kubernetes_of(app.platforms), app.context.loaded.settings.immune
     optional = OPTIONAL if section.after_rollout else ()
     return RevisionReader(cluster, optional, section.commit_annotations) if cluster else None

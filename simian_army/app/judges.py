@@ -1,4 +1,4 @@
-"""Build the monkeys' judges, which compare affected with unaffected members, and the `probes` guard."""
+"""Build the `probes` guard, and the monkeys' judges, which compare a group's affected and unaffected members."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def probes_and_judges(
 
 
 def comparisons(factory: ProbeFactory) -> dict[str, ComparisonSettings]:
-    """Return each judge's comparison of affected and unaffected members, keyed by monkey name."""
+    """Return the settings with which each judge compares affected and unaffected members, by monkey name."""
     return {
         monkey.name: comparison_settings(factory, f"monkeys[{number}].judge", monkey.judge, monkey.hold)
         for number, monkey in enumerate(factory.reader.loaded.settings.monkeys)
@@ -45,7 +45,10 @@ def comparisons(factory: ProbeFactory) -> dict[str, ComparisonSettings]:
 def comparison_settings(
     factory: ProbeFactory, key: str, section: JudgeSection, planned: timedelta
 ) -> ComparisonSettings:
-    """Return the settings for a comparison that lasts ``planned``. ``key`` locates ``section`` in the configuration."""
+    """Return the settings for a judge's comparison.
+
+    ``planned`` is the comparison's planned duration, and ``key`` is the configuration key of ``section``.
+    """
     return ComparisonSettings(
         source=_metric_source(factory, key, section),
         clock=factory.clock,

@@ -39,7 +39,7 @@ def kubernetes_events(
 ) -> Iterator[Listener]:
     """Yield a listener that writes Kubernetes Events about faults. On exit, wait a few seconds for pending Events.
 
-    ``read_run`` returns a run's ledger events. Without it, the listener must receive every event of the run.
+    ``read_run`` returns a run's ledger events. If it is omitted, the listener must receive every event of the run.
     """
     lock = threading.Lock()
     writers: list[EventWriter] = []
@@ -60,7 +60,7 @@ def kubernetes_events(
 
 
 def _start_writer(fleet: str, platform: Kubernetes, clock: Clock, read_run: ReadRun) -> EventWriter:
-    """Start the writer lazily, on the first fault, because most commands inject none."""
+    """Start the Event writer. This is deferred until the first fault, because most commands inject none."""
     writer = EventWriter(fleet, read_run, platform.write_event, clock)
     writer.start()
     return writer

@@ -83,6 +83,6 @@ def _connect(loaded: LoadedConfig, namespace: str, cluster: ClusterSettings, clo
     from simian_army.platforms.kubernetes.own_objects import OwnLease
 
     if not namespace:
-        problem = "this pod's namespace is unknown, but the Lease needs one"
+        problem = "the Lease needs a namespace, but this pod's namespace is unknown"
         raise ConfigError([loaded.mistake("leader.namespace", problem, "set this key or SIMIAN_NAMESPACE")])
     return OwnLease.connect(cluster, clock)

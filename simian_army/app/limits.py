@@ -50,7 +50,7 @@ def stage_tracker(settings: Settings, ledger: Ledger) -> StageTracker:
 
 
 def due_after(settings: Settings, ledger: Ledger) -> DueAfter:
-    """Return the rule that prefers groups that have gone a long time without a fault."""
+    """Return the rule that gives priority to groups that have gone a long time without a fault."""
     configured = {monkey.name: monkey.budget.due_after for monkey in settings.monkeys}
     by_monkey = {name: duration for name, duration in configured.items() if duration is not None}
     cluster_uid = settings.platforms.cluster_uid

@@ -1,4 +1,4 @@
-"""Wire up the agent's monitoring: logs, metrics and notifications for its events, and the health endpoints."""
+"""Wire up the agent's monitoring: the health endpoints, and logs, metrics and notifications for events."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def start_monitoring(loaded: LoadedConfig, log: Listener, clock: Clock | None = 
 
 
 def _find_password(ledger: str) -> str:
-    """Return the password in the ledger URL. If the URL is invalid, the whole URL is treated as secret."""
+    """Return the password in the ledger URL. If the URL is invalid, return the whole URL as the secret."""
     try:
         return parse_url(ledger).password
     except LedgerError:
@@ -193,15 +193,15 @@ def open_monitoring_socket(loaded: LoadedConfig) -> socket.socket | None:
     except OSError as error:
         problem = f"cannot listen on {section.listen}: {os.strerror(error.errno) if error.errno else error}"
         if "listen" in section.model_fields_set:
-            hint = 'choose another address, or disable the metrics server with listen: ""'
+            hint = 'choose another address, or disable the metrics server with `listen: ""`'
             raise ConfigError([loaded.mistake("observe.listen", problem, hint)]) from error
-        warn("no metrics", why=f"{problem}; set observe.listen to another address")
+        warn("no metrics", why=f"{problem}; set `observe.listen` to another address")
         return None
 
 
 @dataclass(slots=True)
 class ObservedTrigger:
-    """Wraps the agent's trigger (its scheduler), to expose its heartbeat and next run times to monitoring."""
+    """Wraps the agent's scheduler (``Trigger``) so that monitoring can read its heartbeat and next run times."""
 
     make: Callable[[Agent], Trigger]
     _trigger: Any = None

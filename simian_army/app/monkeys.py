@@ -100,7 +100,9 @@ def _load_monkey(
 def selectors_of(
     section: schema.MonkeyEntry, fleet: Sequence[schema.MonkeyEntry]
 ) -> tuple[tuple[Selector, ...], tuple[str, ...]]:
-    """Return a monkey's selectors, and the optional target kinds, which a run skips if it cannot read them.
+    """Return a monkey's selectors and its optional target kinds.
+
+    A run skips an optional kind if targets of that kind cannot be read.
 
     Raises:
         PluginError: the monkey or one of its faults is not installed.
@@ -151,7 +153,7 @@ def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
     """Return the pacing that decides which groups are due in each run, for monkeys with ``each_group``.
 
     Raises:
-        ConfigError: a monkey's ``each_group`` conflicts with its schedule, or with frequencies that its targets set.
+        ConfigError: a monkey's ``each_group`` conflicts with its schedule, or with per-target frequencies.
     """
 
     def fires(name: str, day: date) -> Iterator[datetime]:
@@ -166,7 +168,8 @@ def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
         problem = pacing.find_conflict(section.name, entry.pace)
         hint = "use a longer mean interval, or a more frequent schedule"
         if entry.group_pace(()) is not None:
-            problem, hint = "its targets set their own frequency (with.labels)", "remove each_group or with.labels"
+            problem = "conflicts with `with.labels`, which lets each target set its own frequency"
+            hint = "remove `each_group` or `with.labels`"
         if problem:
             mistakes.append(loaded.mistake(f"monkeys[{number}].each_group", problem, hint))
     if mistakes:

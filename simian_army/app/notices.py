@@ -24,7 +24,7 @@ COMMAND_GRACE = 15.0
 
 
 def subscriptions_of(loaded: LoadedConfig, count: Callable[[str], None], clock: Clock) -> Sequence[Subscription]:
-    """Return the ``notices`` entries with their notifiers. ``count`` is called with each notification's result."""
+    """Return a subscription for each ``notices`` entry. ``count`` is called with each notification's result."""
     subscriptions = []
     for section in loaded.settings.notices:
         notifier = _load_notifier(section.use, section.with_)

@@ -70,9 +70,9 @@ def connect(
 
 
 def load_faults(platforms: Mapping[str, Platform]) -> FaultKinds:
-    """Return every installed fault whose platform is connected, each loaded when it is first looked up.
+    """Return every installed fault whose platform is connected.
 
-    A fault that fails to load is logged and omitted.
+    Each fault is loaded when it is first looked up. A fault that fails to load is logged and omitted.
     """
 
     def load(name: str) -> FaultKind | None:
@@ -112,7 +112,7 @@ class _Connector(Value):
         self.closing.callback(platform.close)
         if section.server and not is_same_server(platform.client.host, section.server):
             problem = f"context {section.context} points to {platform.client.host}, not to {section.server}"
-            hint = "use a context for that server, or change this setting if the context is correct"
+            hint = "use a context for the configured server, or change this setting if the context is correct"
             raise ConfigError([self.loaded.mistake("platforms.kubernetes.server", problem, hint)])
         return platform
 

@@ -126,13 +126,13 @@ def probes_guard(factory: ProbeFactory, runner: ProbeRunner) -> ProbesGuard:
 
 
 def steady_states(factory: ProbeFactory, runner: ProbeRunner) -> dict[str, Measure]:
-    """Return a steady state monitor for each monkey that has a steady state, keyed by monkey name."""
+    """Return a steady-state monitor for each monkey that has ``steady_state`` probes, keyed by monkey name."""
     found = _steady_states(factory.reader.loaded.settings)
     return {monkey: factory.steady_state(sections, runner) for monkey, sections in found.items()}
 
 
 def _steady_states(settings: Settings) -> dict[str, dict[str, SteadyStateSection]]:
-    """Return the probes of each monkey that has a steady state."""
+    """Return each monkey's ``steady_state`` probe sections, omitting monkeys that have none."""
     return {
         monkey.name: keyed(f"monkeys[{number}].steady_state", monkey.steady_state)
         for number, monkey in enumerate(settings.monkeys)

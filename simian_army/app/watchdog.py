@@ -69,7 +69,7 @@ def record_store(loaded: LoadedConfig, platforms: Mapping[str, Platform]) -> Sec
     if kubernetes and namespace:
         return SecretRecordStore(kubernetes.secrets(), namespace, loaded.settings.fleet)
     if in_cluster:
-        problem = "this pod's namespace is unknown, but the watchdog's records need one"
+        problem = "the watchdog needs a namespace to store its records in, but this pod's namespace is unknown"
         raise ConfigError([loaded.mistake("watchdog.namespace", problem, "set this key or SIMIAN_NAMESPACE")])
     return FileRecordStore((loaded.file.parent / FOLDER).absolute())
 

@@ -34,7 +34,10 @@ def named_comparisons(
     connected: ConnectedPlatforms,
     histories: Callable[[str], HistoryStore] | None = None,
 ) -> dict[str, NamedComparison]:
-    """Return the configured release comparisons by name. ``histories`` returns a comparison's result store."""
+    """Return the configured release comparisons by name.
+
+    ``histories`` takes a comparison's name and returns the store for its results.
+    """
     factory = ProbeFactory(SecretReader(loaded), clock, connected, _sections)
     found = {}
     for name, section in loaded.settings.comparisons.items():
@@ -52,7 +55,7 @@ def _sections(loaded: LoadedConfig) -> Mapping[str, ComparisonSection]:
 
 
 def open_agents_server(fleet: Fleet) -> AbstractContextManager[str]:
-    """Return a context that runs the agent's HTTP API. Standby agents serve the API too."""
+    """Return a context manager that runs the agent's HTTP API. Standby agents serve the API too."""
     loaded, ledger, clock = fleet.context.loaded, fleet.context.ledger, fleet.context.clock
 
     def check(name: str, allow_new: bool) -> Readiness:  # noqa: FBT001 - as the route calls it

@@ -1,4 +1,7 @@
-"""Build the components that revert faults without a ledger, for `simian leave`, or `simian revert` in an outage."""
+"""Build the components that revert faults without a ledger.
+
+They are used by `simian leave`, and by `simian revert` during a ledger outage.
+"""
 
 from __future__ import annotations
 
@@ -124,7 +127,8 @@ def _ledgerless_revert(
 def _secret_backups(kubernetes: Kubernetes) -> list[LeftoverBackups]:
     """Return the finder for Secret backups that faults have left behind, as a one-item list.
 
-    If no configured fault changes Secrets, the list is empty: there are no backups, and no permission to list Secrets.
+    If no configured fault changes Secrets, the list is empty: no backups exist, and we have no permission to list
+    Secrets.
     """
     settings = kubernetes.settings
     if "secret" not in settings.marked:

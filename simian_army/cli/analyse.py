@@ -28,7 +28,7 @@ INTERRUPTED = 130  # the exit code of Ctrl-C
 
 def analyse(
     run: Annotated[
-        str, typer.Argument(help="The ID of the failed run; `simian status` lists those that need an analysis.")
+        str, typer.Argument(help="The ID of the failed run; `simian status` lists the runs that need an analysis.")
     ] = "",
     *,
     file: Annotated[
@@ -86,17 +86,19 @@ def _record_analysis(context: Context, run: Run, whys: Sequence[Mapping[str, str
 def _close_remedies(context: Context, run: Run, numbers: Sequence[int], reason: str, *, as_json: bool) -> None:
     causes = {cause.number: cause for cause in causes_in(context.ledger.query(run=run.id))}
     if not causes:
-        raise UsageError(f"run {run.id} has no remedies yet: `{simian('analyse {}', run.id)}` records them")
+        raise UsageError(f"run {run.id} has no remedies yet: record them with `{simian('analyse {}', run.id)}`")
     if wrong := [number for number in numbers if number not in causes]:
         listed = "; ".join(f"{number}. {one_line(cause.remedy, SHOWN)}" for number, cause in causes.items())
-        raise UsageError(f"run {run.id} has no remedy {wrong[0]}, so none was closed; its remedies: {listed}")
+        raise UsageError(
+            f"run {run.id} has no remedy numbered {wrong[0]}, so none was marked as done. Its remedies are: {listed}"
+        )
     closing = [cause for number, cause in causes.items() if number in numbers and not cause.done]
     events = context.ledger.append(*(done_event(context.event_factory, run, cause, reason) for cause in closing))
     if as_json:
         for event in events:
             output.dump(output.event_json(event))
         return
-    output.say(f"closed {len(events)} of the remedies of run {run.id}", "bold")
+    output.say(f"closed {len(events)} {'remedy' if len(events) == 1 else 'remedies'} for run {run.id}", "bold")
     _print_remedies(context, run)
 
 

@@ -83,7 +83,9 @@ def audit(
     ] = "",
     since: Annotated[
         str,
-        typer.Option("--since", metavar="TIME", help="Show only events since an ISO time, or in the last 2h, 1d etc."),
+        typer.Option(
+            "--since", metavar="TIME", help="Show only events since an ISO time, or within a period such as 2h or 1d."
+        ),
     ] = "",
     last: Annotated[
         int | None,
@@ -130,7 +132,9 @@ def verify(
     with open_context(read_config_for_reading(config), trust=False) as context:
         problems, count = list(context.ledger.verify()), context.ledger.last_seq()
         missing = [text for text in kept if not context.ledger.has_hash(text)]
-        problems += [f"no row has the hash {text}: this is another ledger, or events were removed" for text in missing]
+        problems += [
+            f"no row has the hash {text}: it comes from another ledger, or events were removed" for text in missing
+        ]
     if as_json:
         output.dump({"events": count, "faults": problems})
         return 1 if problems else 0
@@ -154,7 +158,10 @@ def print_events(
     last: int | None = None,
     as_json: bool,
 ) -> None:
-    """Print the events that match all filters, or only the ``last`` N. A table shows at most ``SHOWN`` by default."""
+    """Print the events that match all filters.
+
+    ``last`` limits the output to that many of the newest events. Without it, a table shows at most ``SHOWN`` events.
+    """
     filters = {**filters, "phase": EVENTS.get(filters["phase"], filters["phase"])}
     if filters["phase"] and filters["phase"] not in set(Phase):
         raise UsageError(f"unknown phase {filters['phase']}; valid phases: {', '.join(Phase)}")
@@ -207,8 +214,8 @@ def _find_events(
 def _find_targets(ledger: SqlLedger, name: str, run: str, since: datetime | None) -> set[tuple[str, str]]:
     """Return (target ID, run ID) pairs for the named target or workload, even if it has since been deleted.
 
-    An empty run ID stands for all runs. If a fault on another target, such as a node, affected the workload, that
-    target is paired with the run of that fault only. The search is limited to ``run`` and to the runs since ``since``.
+    An empty run ID stands for all runs. If the workload was affected by a fault on another target, such as a node, that
+    target is paired only with that fault's run ID. The search is limited to ``run`` and to the runs since ``since``.
     """
     if any(ledger.read({"target": name})):
         return {(name, "")}
@@ -231,7 +238,10 @@ def _is_about(event: AuditEvent, name: str) -> bool:
 
 
 def _has_affected(event: AuditEvent, name: str) -> bool:
-    """Return whether an INTENDED event's fault affected the named workload indirectly, such as through its node."""
+    """Return whether a fault affected the named workload indirectly, for example through a node.
+
+    ``event`` is the INTENDED event, which the ledger records before the fault is injected.
+    """
     fault, _ = fault_of(event)
     members = (replace(fault.target, scope=group.rsplit("/", 2)[0], group=group) for group in fault.groups)
     return any(is_called(name, member) for member in members)
@@ -363,7 +373,10 @@ def _result_text(event: AuditEvent) -> str:
 
 
 def _run_text(event: AuditEvent) -> str:
-    """Summarise a run that injected fewer faults than planned, with an example denial and a fix for each guard."""
+    """Summarise a run that injected fewer faults than planned.
+
+    For each guard that denied faults, the summary gives one example and, if available, a way to allow that fault.
+    """
     data = SummaryData.of(event)
     injected = "would be injected" if event.dry_run else "injected"
     parts = [f"{data.taken} {injected} of {data.eligible} eligible"]

@@ -67,7 +67,7 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         output.say(line, "red")
     if problems:
         found = output.count(len(problems), "problem")
-        output.say(f"{events} copied unchanged, including the {found} in the old ledger", "bold")
+        output.say(f"{events} copied unchanged, including the {found} found in the old ledger", "bold")
         return
     output.say(f"{events} copied and verified", "bold")
     output.say(

@@ -71,7 +71,7 @@ def _checks(config: Path, *, notify: bool) -> Iterator[Evidence]:
     yield Evidence(holds=True, detail=f"mode: {'dry run, nothing is changed' if loaded.settings.dry_run else live}")
     for file in loaded.secrets:
         if file.exists() and file.stat().st_mode & 0o077:
-            yield Evidence(holds=False, detail=f"other users can read the secret {file}: run `chmod 600 {file}`")
+            yield Evidence(holds=False, detail=f"other users can read the secret in {file}: run `chmod 600 {file}`")
     with open_context(loaded) as context:
         context.ledger.check_writable()
         events = output.count(context.ledger.last_seq(), "event")
@@ -111,7 +111,7 @@ def _check_ledger_file(loaded: LoadedConfig) -> Iterator[Evidence]:
     file = local_ledger_path(loaded)
     if loaded.settings.ledger.get_secret_value().startswith("sqlite") and (kind := network_file_system(file)):
         problem = f"{file} is on a network file system ({kind}), where SQLite may lose events"
-        yield Evidence(holds=False, detail=f"ledger: {problem}: put it on a local disk, or use PostgreSQL")
+        yield Evidence(holds=False, detail=f"ledger: {problem}; put the file on a local disk, or use PostgreSQL")
 
 
 def _check_running_agent(context: Context) -> Iterator[Evidence]:

@@ -81,7 +81,7 @@ def conform(
     files: Annotated[
         list[str] | None,
         typer.Option(
-            "-f", "--filename", metavar="PATH", help="Check manifests in this file or folder, or - for stdin."
+            "-f", "--filename", metavar="PATH", help="Check manifests in this file or folder; use - for stdin."
         ),
     ] = None,
     fail_on: Annotated[
@@ -91,7 +91,7 @@ def conform(
         Form | None,
         typer.Option(
             "--format",
-            help="The output format. Defaults to the one that the output file's extension implies, or else to a table.",
+            help="The output format. By default, it is inferred from the output file's extension, or is a table.",
         ),
     ] = None,
     file: Annotated[
@@ -130,7 +130,7 @@ def _is_meant(name: str, target: Target) -> bool:
 
 
 def _check_platforms(config: Path, name: str) -> Findings:
-    """Check all targets on the configured platforms. Also read test coverage, unless ``name`` selects a target."""
+    """Check all targets on the configured platforms. Also read test coverage, unless a target ``name`` is given."""
     with (
         open_context(read_config_for_reading(config)) as context,
         output.working("reading the targets ..."),
@@ -169,7 +169,9 @@ def _text(found: Findings, form: Form) -> str:
     if form is Form.JUNIT:
         return write_findings("conformity", found.checked, found.findings, SystemClock().now())
     if form is Form.TABLE:
-        raise UsageError("a table cannot be saved; use --output FILE.json, .sarif or .xml, or set --format")
+        raise UsageError(
+            "a table cannot be saved to a file; use a file name that ends in .json, .sarif or .xml, or set --format"
+        )
     findings = [
         {"target": str(finding.target), **_place(finding), **finding_data(finding).data} for finding in found.findings
     ]

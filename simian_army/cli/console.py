@@ -40,7 +40,7 @@ def console(
     """
     loaded = read_config(config)
     if missing := next((file for file in files or () if not file.is_file()), None):
-        raise UsageError(f"{missing} does not exist: specify a game-day file, or omit the argument")
+        raise UsageError(f"{missing} does not exist: specify a game day file, or omit the argument")
     with stop_on_signals() as stop:
         serve_console(loaded, files or (), stop, port=port, browser=not no_browser)
 

@@ -38,7 +38,7 @@ def coverage(
         typer.Option(
             "--fail-under",
             metavar="PERCENT",
-            help="Exit with code 1 if the percentage of opted-in workloads that have been tested is below this value.",
+            help="Exit with code 1 if the percentage of opted-in workloads with a current result is below this value.",
         ),
     ] = None,
     file: Annotated[
@@ -80,7 +80,10 @@ def _cover_fleets(
     *,
     as_json: bool,
 ) -> int:
-    """Print each fleet's coverage and the total. ``fail_under`` applies to each fleet with matching workloads."""
+    """Print each fleet's coverage and the total.
+
+    ``fail_under`` applies to each fleet separately, except for fleets in which no workload matches the filters.
+    """
     read: dict[Path, Coverage] = {}
 
     def cover(config: Path) -> FleetResult:
@@ -127,7 +130,7 @@ def _expect_agents_ledger(context: Context) -> None:
     with suppress(Forbidden):
         if agent := agent_with_other_ledger(context):
             advice = "Run this command in the agent's pod, or share a PostgreSQL ledger with the agent"
-            raise LedgerError(f"the agent {agent} uses a different ledger in the cluster. {advice}")
+            raise LedgerError(f"the agent {agent} in the cluster uses a different ledger. {advice}")
 
 
 def check_filters(fleets: Sequence[Coverage], owner: str | None, namespace: str | None) -> None:
@@ -150,7 +153,7 @@ def save(fleets: Sequence[Coverage], file: Path) -> None:
 
 
 def print_coverage(found: Coverage) -> None:
-    """Print the table, the reasons for missing results and the open weaknesses."""
+    """Print the coverage table, the open weaknesses, and the reasons why results are missing."""
     if found.workloads:
         output.grid([head.upper() for head in text.heads(found)], text.rows(found))
     if reasons := text.reason_rows(found):

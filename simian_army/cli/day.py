@@ -39,7 +39,12 @@ def day(
     config: ConfigFile = DEFAULT_CONFIG,
     step: Annotated[
         int | None,
-        typer.Option("--step", metavar="STEP", min=1, help="Apply the command only if it would affect this step."),
+        typer.Option(
+            "--step",
+            metavar="STEP",
+            min=1,
+            help="Apply the command only if it would affect this step. Ignored by stop and watch.",
+        ),
     ] = None,
     reason: Reason = "",
     as_json: AsJson = False,

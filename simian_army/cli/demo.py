@@ -67,7 +67,8 @@ def demo(
         raise UsageError(f"--aws needs moto: `{installation(*EMULATOR)}`")
     config = _write_config(Path(tempfile.mkdtemp(prefix="simian-demo-")), aws=aws)
     loaded = read_config(config)
-    output.say(f"This demo starts a small Kubernetes API server{', AWS' if aws else ''} and toxiproxy on 127.0.0.1.")
+    aws_part = ", an AWS emulator" if aws else ""
+    output.say(f"This demo starts a small Kubernetes API server{aws_part} and toxiproxy on 127.0.0.1.")
     output.say("Your own clusters and accounts are not touched.")
     with open_context(loaded) as context, output.working("starting ..."), build_app(context) as app:
         output.clear()

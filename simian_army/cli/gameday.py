@@ -43,12 +43,13 @@ from simian_army.scheduler.windows import parse_duration
 
 WAIT_HELP = (
     "How long to wait for a command at `pause: ask` and after a halt. Defaults to 1h in a terminal. "
-    "If this is 0s, or is not set and there is no terminal, a halt ends the game day."
+    "If this option is 0s, or is omitted and there is no terminal, a halt ends the game day, "
+    "and a game day with `pause: ask` does not start."
 )
 
 
 def gameday(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="The game-day file; `simian suggest` generates one.")],
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="The game day file; `simian suggest` generates one.")],
     *,
     config: ConfigFile = DEFAULT_CONFIG,
     from_step: Annotated[
@@ -65,9 +66,9 @@ def gameday(
 ) -> int:
     """Run the steps of a game day in order, until one has an unexpected result. All guards apply to each step.
 
-    Ctrl-C reverts all faults. If the game day is already running, this command watches it. If it crashed, this command
-    resumes it. Use `simian day` to control the game day from another terminal. If stdout is a file or a pipe, it
-    receives a Markdown report at the end, and progress goes to stderr.
+    Ctrl-C reverts all faults. If the game day is already running, this command only watches it, and Ctrl-C does not
+    stop it. If it crashed, this command resumes it. Use `simian day` to control the game day from another terminal.
+    Without --json, a redirected stdout receives a Markdown report at the end, and progress goes to stderr.
     """
     options = DayOptions(from_step, restart, dry_run, _patience(patience))
     loaded = read_config(config)
@@ -125,7 +126,10 @@ def _lead(screen: Screen, plan: GameDayPlan, options: DayOptions) -> Result:
 
 
 def _show(seat: Seat, led: Future[Result]) -> Result | None:
-    """Show the game day until it ends, and return its result; None if its thread exits without recording one."""
+    """Show the game day's progress until it ends, and return its result.
+
+    Return None if the game day's thread exits without recording a result.
+    """
     while True:
         is_over = bool(wait([led], POLL_INTERVAL).done)
         with suppress(LedgerError):  # the game day's own thread handles ledger errors

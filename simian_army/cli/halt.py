@@ -58,7 +58,9 @@ def _halt(file: Path, reason: str, *, as_json: bool) -> FleetResult:
     if as_json:
         _dump(loaded, halted, cluster)
     elif halted.ledger_error and not halted.cluster_only:
-        output.note(f"the ledger is unavailable ({halted.ledger_error}), so the halt is in {halt_file(loaded).where}")
+        output.note(
+            f"the ledger is unavailable ({halted.ledger_error}), so the halt is stored in {halt_file(loaded).where}"
+        )
     note_mistakes(mistakes)
     result = _result(loaded, halted, cluster)
     out_of_reach = held_elsewhere(loaded) if halted.event and not result.exit_code else []
@@ -92,7 +94,7 @@ def _result(loaded: LoadedConfig, halted: Halted, cluster: ClusterHalt | None) -
         return FleetResult(f"halted, but {halted.doubt}")
     return FleetResult(
         f"{HALTED}, if your agent uses {loaded.file.absolute()}. "
-        "If it uses another file or runs on another machine, run this command there with that file (-c)."
+        "If it uses another file or runs on another machine, run this command on its machine and pass its file to -c."
     )
 
 

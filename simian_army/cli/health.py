@@ -1,6 +1,6 @@
-"""``simian health``: check the local agent's health, for exec probes.
+"""``simian health``: check the local agent's health, for use in Kubernetes exec probes.
 
-With ``--beat`` it instead checks the watchdog, the process that reverts faults if the agent dies.
+With ``--beat``, the command instead checks the watchdog, the process that reverts faults if the agent dies.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ def _check_agent(config: Path, path: str) -> dict[str, Any]:
 
     settings = read_config_for_reading(config).settings.observe
     if settings.at is None:
-        raise UsageError("observe.listen is not set, so the agent has no health endpoint; set it, or use --beat")
+        raise UsageError("`observe.listen` is not set, so the agent has no health endpoint; set it, or use --beat")
     try:
         return _get(settings, path)
     except (HttpError, ValueError, LookupError, TypeError) as error:  # another program may be using the port

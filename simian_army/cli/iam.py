@@ -18,8 +18,8 @@ from simian_army.platforms.aws.policy import MAX_SIZE, policy, size_of
 
 IDENTITIES = {
     AGENT: "the identity that the agent, the watchdog and commands use",
-    ROLE: "the role in platforms.aws.role, in each account",
-    SCHEDULER: "the role in platforms.aws.scheduler_role, in each account",
+    ROLE: "the role in `platforms.aws.role`, in each account",
+    SCHEDULER: "the role in `platforms.aws.scheduler_role`, in each account",
 }
 
 
@@ -31,7 +31,7 @@ def iam(
         typer.Option(
             "--for",
             metavar="NAME",
-            help="Whose policy to print: agent, role or scheduler-role. Defaults to the one that injects faults.",
+            help="Whose policy to print: agent, role or scheduler-role. Defaults to the identity that injects faults.",
         ),
     ] = "",
     fault: Annotated[
@@ -53,7 +53,7 @@ def iam(
     print(json.dumps(document, indent=2))
     if (size := size_of(document)) > MAX_SIZE:
         note(
-            f"Warning: this policy has {size} characters, but IAM allows {MAX_SIZE} in a managed policy. "
+            f"Warning: this policy has {size} characters, but IAM allows only {MAX_SIZE} in a managed policy. "
             "Split it into several policies, and attach them all."
         )
     note(f"This policy is for {IDENTITIES[identity]}.")

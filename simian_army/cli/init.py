@@ -100,7 +100,7 @@ def init(
                 file.unlink()
         raise UsageError(f"{config} and {key} cannot be written: {error.strerror}; neither was created") from error
     say(f"wrote {config} and {key} (mode 0600)")
-    say(f"Next, set platforms.kubernetes.context in {config} to a name from `kubectl config get-contexts`. Then:")
+    say(f"Next, set `platforms.kubernetes.context` in {config} to a name from `kubectl config get-contexts`. Then:")
     command(simian("check"))
     command(simian("plan"))
 
@@ -128,7 +128,7 @@ def write_key(port: SecretsPort, namespace: str, name: str, field: str, copy_in:
     place = f"the Secret {namespace}/{name}"
     secret = port.get_secret(namespace, name)
     if secret is None:
-        raise UsageError(f"{place} does not exist: the chart creates it")
+        raise UsageError(f"{place} does not exist: the Helm chart should have created it")
     copy = port.get_secret(copy_in, name) if copy_in else None
     written, copied = ((found or {}).get("data", {}).get(field) for found in (secret, copy))
     key = written or copied or b64encode(secrets.token_hex(32).encode()).decode()

@@ -115,7 +115,9 @@ def judge(
     header: Annotated[
         list[str] | None,
         typer.Option(
-            "--header", metavar="'NAME: VALUE'", help="A header for --prometheus, such as a Mimir tenant. Repeatable."
+            "--header",
+            metavar="'NAME: VALUE'",
+            help="A header for --prometheus, such as a Mimir tenant ID. Repeatable.",
         ),
     ] = None,
     sigv4: Annotated[
@@ -144,12 +146,15 @@ def judge(
     previous: Annotated[
         str | None,
         typer.Option(
-            "--previous", metavar="NAME", help="The old release's name. Defaults to the last release that passed."
+            "--previous",
+            metavar="NAME",
+            help="The old release's name in the history. Defaults to OLD or, with --release or names such as canary "
+            "and stable, to the last release that passed.",
         ),
     ] = None,
     good: Annotated[
         str | None,
-        typer.Option("--good", metavar="NAME", help="Make this release the new baseline, accepting its regressions."),
+        typer.Option("--good", metavar="NAME", help="Make release NAME the new baseline, accepting its regressions."),
     ] = None,
     as_json: AsJson = False,
 ) -> int:
@@ -187,7 +192,7 @@ def judge(
     compared = _judge_as_kayenta(measured, allowed, fatal) if kayenta else compare(measured, allowed, _fatal(fatal))
     if store:
         compared = add_to_history(compared, store, naming, SystemClock().now())
-    more = f"with a --last longer than {last}" if query or cloudwatch else "files that cover a longer period"
+    more = f"a longer period than --last {last}" if query or cloudwatch else "files that cover a longer period"
     return answer(compared, report, more, as_json=as_json)
 
 
@@ -211,7 +216,7 @@ def _check_names(new: str, old: str) -> None:
     """Raise UsageError if a release name is empty, or if both names are the same."""
     for word, name in (("NEW", new), ("OLD", old)):
         if not name.strip():
-            raise UsageError(f"{word} is empty (an unset shell variable?): name a release, such as v2")
+            raise UsageError(f"{word} is empty (is a shell variable unset?): name a release, such as v2")
     if new == old:
         raise UsageError(f"NEW and OLD are both {new}: name two different releases")
 
@@ -225,7 +230,7 @@ def _check_report(report: Path | None, used: Sequence[Path]) -> None:
     if any(os.path.realpath(report) == os.path.realpath(file) for file in used):
         raise UsageError(f"--report: {report} is an input and would be overwritten: choose another file")
     if not report.parent.is_dir():
-        raise UsageError(f"--report: there is no folder {report.parent}: create it first")
+        raise UsageError(f"--report: the folder {report.parent} does not exist: create it first")
 
 
 def _open_history(file: Path | None, naming: Naming, *, kayenta: bool) -> HistoryStore | None:
@@ -277,8 +282,8 @@ def _named(queries: Sequence[str], releases: Releases) -> dict[str, str]:
 def _by_metric(option: str, texts: Sequence[str], measured: Measured, parse: Callable[[str], T]) -> dict[str, T]:
     """Parse a repeatable ``[NAME=]VALUE`` option into a value for each metric.
 
-    For each metric, the first of these is used: the value given for the metric's name, the value given for its query's
-    name, or the value given without a name.
+    A value given for the metric's name takes precedence, followed by a value given for its query's name, and then by a
+    value given without a name.
     """
     queries, names = measured.queries, list(measured.affected)
     known = [*dict.fromkeys([*queries.values(), *names])]
@@ -331,5 +336,5 @@ def _judge_as_kayenta(measured: Measured, allowed: Mapping[str, Allowance], fata
     for name, allowance in allowed.items():
         if not allowance.percent:
             why = f"Kayenta supports only percentages, but the tolerance for {name} is {allowance}"
-            raise UsageError(f"--allow: {why}: use an option such as --allow {name}=10%, or omit --kayenta")
+            raise UsageError(f"--allow: {why}; use an option such as --allow {name}=10%, or omit --kayenta")
     return compare_as_kayenta(measured, allowed)

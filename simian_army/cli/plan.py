@@ -145,7 +145,7 @@ def _look_ahead(fleet: Fleet, length: timedelta) -> UpcomingRuns:
 
 def _print(upcoming: UpcomingRuns) -> None:
     if upcoming.halt:
-        output.say(f"no fault starts: {halt_text(upcoming.halt)}", "red")
+        output.say(f"no fault will start: {halt_text(upcoming.halt)}", "red")
     if not upcoming.monkeys:
         output.say("the configuration has no monkeys, so no run is planned", "bold")
     explained: dict[str, str] = {}
@@ -178,7 +178,7 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
     runs = upcoming.of(monkey)
     length = span(upcoming.until - upcoming.start)
     if monkey in upcoming.after_rollouts:
-        output.say(f"{monkey}: runs after rollouts, which cannot be predicted", "bold")
+        output.say(f"{monkey}: runs after rollouts, so its runs cannot be predicted", "bold")
         output.say(f"  it selects {upcoming.monkeys[monkey]}; `{simian('why TARGET')}` shows the current verdicts")
         return
     if not runs:
@@ -237,7 +237,7 @@ def _print_eligible(run: Forecast, selects: str, monkey: str, explained: dict[st
     reasons = [f"  {row.count} not eligible, {row.guard}: {row.reason}" for row in run.candidates.reasons()]
     same = explained.setdefault("\n".join(reasons), monkey)
     if reasons and same != monkey:
-        reasons = [f"  {found - eligible} not eligible, for the same reasons as {same}"]
+        reasons = [f"  {found - eligible} not eligible, for the same reasons as listed for {same}"]
     for line in reasons:
         output.say(line)
 
@@ -270,9 +270,10 @@ def _print_frequencies(upcoming: UpcomingRuns) -> None:
 
 
 def refusals(runs: Sequence[Forecast], *, by_key: bool = False) -> list[dict[str, Any]]:
-    """Count the runs and targets that each guard denies, with one example each, most frequent first.
+    """Count the runs and targets that each guard denies.
 
-    With ``by_key``, each configuration key of a guard gets its own row, so that one limit does not hide another.
+    Each row includes one example, and the most frequent denials come first. With ``by_key``, each configuration key of
+    a guard gets its own row, so that one limit does not hide another.
     """
     in_runs, counts = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
     examples: dict[tuple[str, str], dict[str, str]] = {}

@@ -104,8 +104,8 @@ def _undo(plugin: Plugin) -> Iterator[str]:
     if about and plugin.options.own_opt_in:
         yield f"It requires a separate opt-in: simian-army/chaos.{plugin.name}=enabled."
     if about and not about["reversible"]:
-        over = "Ends when the platform completes it" if plugin.options.effect_takes else "Instantaneous"
-        yield f"{over}: there is nothing to revert."
+        over = "ends when the platform finishes the operation" if plugin.options.effect_takes else "is instantaneous"
+        yield f"The fault {over}, so there is nothing to revert."
     elif about:
         yield f"Held, then reverted: {_restored(about['restores'])}."
         yield f"If neither the agent nor the watchdog is running: {about['alone']}."

@@ -1,6 +1,6 @@
 """``simian rbac``: print the Kubernetes permissions that a configuration needs.
 
-There is one service account for the agent and one for the watchdog, the process that reverts faults if the agent dies.
+The agent and the watchdog each get their own service account. The watchdog reverts faults if the agent dies.
 """
 
 from __future__ import annotations

@@ -61,7 +61,8 @@ def ready(
     """Check from a pipeline whether workloads can be released now. Nothing is changed.
 
     Exit code 0: all are ready. 3: a workload has an active fault, has not recovered from one yet, or has a failed run
-    that needs an analysis. 4: unknown, because the ledger cannot be read or has no record of the workload.
+    that needs an analysis. 4: unknown, because the ledger has no record of the workload, or because the ledger or the
+    watchdog's records cannot be read.
     """
     names, seconds = _names(workloads or (), namespace), _seconds(wait)
     loaded, clock = read_config_leniently(config), SystemClock()
@@ -89,7 +90,7 @@ def ready(
 
 def _names(workloads: Sequence[str], namespace: str | None) -> list[str]:
     if not all(name.strip() for name in workloads):
-        raise UsageError("a name is empty (an unset shell variable?): specify a workload, such as shop/web")
+        raise UsageError("a workload name is empty (is a shell variable unset?): specify a workload, such as shop/web")
     if not workloads and not namespace:
         raise UsageError("specify a workload, such as shop/web, or a namespace with -n")
     return list(dict.fromkeys(in_namespace(name, namespace) for name in workloads)) or [f"namespace {namespace}"]
@@ -99,7 +100,7 @@ def _seconds(wait: str) -> float:
     try:
         return parse_duration(wait).total_seconds()
     except (ValueError, OverflowError) as error:
-        raise UsageError(f"--wait {quoted(wait)} is not a duration: use a value such as 90s or 10m") from error
+        raise UsageError(f"--wait {quoted(wait)} is not a valid duration: use a value such as 90s or 10m") from error
 
 
 def _check(loaded: LoadedConfig, names: Sequence[str], clock: Clock, *, allow_new: bool) -> list[Readiness]:

@@ -1,4 +1,4 @@
-"""``simian report``: report on a run, a game day or a period, in formats for people, CI systems and archives."""
+"""``simian report``: report on a run, a game day or a period of time, as Markdown, JSON, JUnit XML or HTML."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ def report(
         Format | None,
         typer.Option(
             "--format",
-            help="The output format. By default, the output file's extension decides; otherwise Markdown is used.",
+            help=(
+                "The output format. "
+                "By default, it is inferred from the output file's extension, falling back to Markdown."
+            ),
         ),
     ] = None,
     file: Annotated[

@@ -27,7 +27,7 @@ def resume(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_jso
     paths = as_paths(config)
     if not reason.strip():
         command = for_all("resume --reason TEXT", paths)
-        raise UsageError(f"a reason is required for the ledger; replace TEXT in `{command}`")
+        raise UsageError(f"a reason is required for the ledger; replace TEXT with your reason and run `{command}`")
     resume_one = partial(_resume, reason=reason, as_json=as_json)
     if is_several(paths):
         return for_each_fleet(paths, resume_one, "not resumed", as_json=as_json)

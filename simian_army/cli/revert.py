@@ -58,7 +58,9 @@ def revert(
     force: Annotated[
         bool,
         typer.Option(
-            "--force", help="Close faults that cannot be reverted, and print the manual steps. Needs --reason."
+            "--force",
+            help="Close the run's stuck faults without reverting them, or all its active faults if none is stuck. "
+            "Prints the changes that remain. Needs --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,
@@ -133,7 +135,7 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
         return FleetResult(f"{output.count(held, 'fault')} not reverted yet: see `{simian('status')}`", 1)
     if unreadable:
         return FleetResult(
-            "everything in the ledger is reverted; run this command again once the other sources can be read", 1
+            "all faults in the ledger are reverted; run this command again once the other sources can be read", 1
         )
     faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none was active"
     return FleetResult(f"run {options.run} is reverted" if options.run else f"all faults are reverted ({faults})")
@@ -186,11 +188,14 @@ def _print_closed(event: AuditEvent, options: _Options) -> None:
 
 
 def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: LedgerError) -> FleetResult:
-    """Revert the faults found through marks on targets and the watchdog's records.
+    """Revert faults without the ledger, using the watchdog's records and the marks on targets to find them.
 
     The exit code is 0 only if every revert is verified and nothing suggests that more faults are active.
     """
-    output.note(f"the ledger is unavailable ({error}); using the watchdog's records and target marks to revert")
+    output.note(
+        f"the ledger is unavailable ({error}); "
+        "reverting faults based on the watchdog's records and the marks on targets"
+    )
     why = reverted_by(actor(), options.reason)
     with output.working("looking for marks and records ..."):
         found = revert_without_ledger(loaded, options.run, why, lambda fault: _print_reverted(fault, options))

@@ -54,10 +54,12 @@ def run(*, config: ConfigFile = DEFAULT_CONFIG, dry_run: DryRun = False) -> int:
 class AgentProcess(Struct):
     """Runs the agent, and restarts it when its configuration changes.
 
-    - ``stop``: set when a stop signal arrives. ``left``: how many faults the agent could not revert.
+    - ``stop``: set when a stop signal arrives.
+    - ``left``: the number of faults that the agent could not revert.
     - ``last_good``: the configuration to fall back to if a new one is rejected.
     - ``refused``: the error that caused the new configuration to be rejected.
-    - ``on_console``: called with the URL whenever the console starts. ``start_watchdog``: see ``build_app``.
+    - ``on_console``: called with the URL whenever the console starts.
+    - ``start_watchdog``: if set, called to start the watchdog instead of spawning a separate process.
     """
 
     loaded: LoadedConfig

@@ -63,7 +63,8 @@ class _Welcome(Struct):
         if url != self.url:
             output.say(f"\nThe console is at {url}/", "bold")
             output.say(
-                "Open its Game day page and start Practice. Press Ctrl-C here to revert all faults and exit.",
+                "Open the console's Game day page and start the Practice game day. "
+                "Press Ctrl-C here to revert all faults and exit.",
                 hang=0,
             )
         if self.browser and not self.url:
@@ -85,6 +86,6 @@ def _print_commands(files: Sandbox) -> None:
         output.command(command, 3)
     output.say(f"\nThese kubectl commands work: {', '.join(WORKING)}.", hang=0)
     output.say(
-        f"The kubelet is simulated and never executes a pod's command, so these do not work: {', '.join(NOT_WORKING)}.",
+        f"The kubelet is simulated and runs no containers, so these commands do not work: {', '.join(NOT_WORKING)}.",
         hang=0,
     )

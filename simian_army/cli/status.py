@@ -45,7 +45,7 @@ from simian_army.safety.halts.file import FileSource
 from simian_army.safety.halts.reader import SourceAnswer, unreadable
 from simian_army.safety.halts.sources import LedgerSource
 
-REMOTE = "agent in the cluster, with a ledger that is not reachable from here"
+REMOTE = "the agent runs in the cluster, and its ledger is not reachable from here"
 
 MOST_OVERDUE = 10
 """How many overdue reverts are explained in the text output."""
@@ -150,7 +150,7 @@ def _fleet_result(fleet: str, mode: str, answers: Sequence[SourceAnswer], open_f
 
 
 def _find_remote_agent(context: Context, agent: Leader | None, answers: Sequence[SourceAnswer]) -> str:
-    """Return the name of the in-cluster agent if it uses a different ledger from this command, or an empty string."""
+    """Return the in-cluster agent's name if its ledger differs from this command's, and otherwise an empty string."""
     if (agent and agent.config) or unreadable(answers):  # do not wait for an unreachable cluster twice
         return ""
     with suppress(SimianError):
@@ -159,7 +159,7 @@ def _find_remote_agent(context: Context, agent: Leader | None, answers: Sequence
 
 
 def _print_pending(pending: Sequence[PendingApproval], gone: frozenset[tuple[str, str]]) -> None:
-    """Print the faults that are waiting for approval. ``gone`` has the keys of those whose target was deleted."""
+    """Print the faults that are waiting for approval. ``gone`` identifies those whose target was deleted."""
     for fault in pending:
         if fault.key in gone:
             section(
@@ -200,7 +200,10 @@ def _exposures(context: Context, agent: Leader | None) -> dict[str, Exposure]:
 
 
 def _gaps(context: Context) -> dict[str, list[str]]:
-    """Return the namespaces, regions or servers that each monkey could not read in its latest run of the past day."""
+    """Return the namespaces, regions or servers that each monkey could not read in its latest run.
+
+    Only runs from the past 24 hours are considered.
+    """
     runs = context.ledger.query(phase=Phase.FIRED, since=context.clock.now() - timedelta(days=1))
     latest = {event.entry: list(run.gaps) for event in runs if not (run := RunData.of(event)).is_rehearsal}
     return {name: gaps for name, gaps in latest.items() if gaps}
@@ -217,7 +220,7 @@ def _find_agent(context: Context) -> tuple[Leader | None, str]:
 def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
     """Describe whether the running agent injects real faults or is in dry-run mode."""
     if agent is None:
-        return "unknown whether faults are being injected" if error else "no agent, so no scheduled faults"
+        return "cannot determine whether faults are being injected" if error else "no agent, so no scheduled faults"
     if agent.config is None:
         return "faults may be real"
     if agent.config.dry_run:
@@ -234,7 +237,7 @@ def _agent_text(agent: Leader | None, error: str, now: datetime, zone: tzinfo) -
         seen = output.near(datetime.fromisoformat(seen), now, zone)
     about = f"{agent.holder.get('actor')} (pid {agent.holder.get('pid')}, last seen {seen})"
     if agent.config is None:
-        return f"{about}, an older version that does not report its configuration"
+        return f"{about}, running an older version that does not report its configuration"
     if agent.config.by_command:
         return f"not running; {about} is injecting faults with a command such as `simian once`"
     return about
@@ -273,18 +276,24 @@ def _print_faults(
         which = ("it" if len(held) == 1 else "them") if len(runs) == 1 else "one"
         output.say(f"`{simian('revert {}', runs[0] if len(runs) == 1 else 'RUN')}` reverts {which} now.")
     elif all(fault.proof for fault in held):
-        which = "them" if len(held) == len(faults) else f"{len(held)} of them; the others need no revert"
+        some = f"{len(held)} of these faults; the others do not need to be reverted"
+        which = "these faults" if len(held) == len(faults) else some
         output.say(
             f"The watchdog has reverted {which}. `{simian('revert --all')}` verifies and closes the reverted faults."
         )
     elif watchdog.runs and any(fault.is_overdue(now) for fault in held):
-        output.say(f"No agent is running. The watchdog keeps retrying; `{simian('revert --all')}` tries now.", "red")
+        output.say(
+            "No agent is running. The watchdog keeps retrying the revert; "
+            f"to retry now, run `{simian('revert --all')}`.",
+            "red",
+        )
     elif watchdog.runs:
         output.say(
-            f"No agent is running. The watchdog will revert at the deadline; `{simian('revert --all')}` does so now."
+            "No agent is running. The watchdog will revert each fault at its deadline; "
+            f"to revert now, run `{simian('revert --all')}`."
         )
     else:
-        output.say(f"No agent or watchdog is running to revert them: run `{simian('revert --all')}`.", "red")
+        output.say(f"No agent or watchdog is running to revert these faults: run `{simian('revert --all')}`.", "red")
 
 
 def _row(fault: KnownFault, now: datetime, zone: tzinfo) -> Sequence[str]:

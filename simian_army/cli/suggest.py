@@ -47,7 +47,7 @@ def suggest(
         with file.open("x", encoding="utf-8") as new_file:
             new_file.write(text)
     except FileExistsError:
-        raise UsageError(f"{file} already exists and may have been edited: choose another file") from None
+        raise UsageError(f"{file} already exists and may contain your edits: choose another file name") from None
     except OSError as error:
         raise UsageError(f"{file} cannot be written: {error.strerror}") from error
     if suggestion.note:

@@ -1,4 +1,4 @@
-"""``simian test``: find a workload's weaknesses on a test pod, and try the fixes."""
+"""``simian test``: find a workload's weaknesses on a test pod, and try out fixes for them."""
 
 # ruff: noqa: PT028 - the function is a command, not a pytest test
 

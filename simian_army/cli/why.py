@@ -125,7 +125,7 @@ def _platform(fleet: Fleet, parts: Sequence[PlaceAnswer]) -> str:
 def _last_fault(context: Context, target: Target) -> AuditEvent | None:
     """Return the INTENDED event of the latest fault that affected this target or its group in the past week.
 
-    A fault on a node, for example, affects the groups of its pods.
+    A group can be affected indirectly: a fault on a node, for example, affects the workloads whose pods run there.
     """
     week = context.clock.now() - timedelta(days=7)
     for event in context.ledger.read({"phase": Phase.INTENDED}, since=week, newest_first=True):
@@ -174,11 +174,11 @@ def _print_owner(target: Target, receivers: Sequence[str], commands: CommandBuil
     """Print the target's owner and whether they are notified. ``commands`` is None if no notifier lists owners."""
     owner = next(iter(owners_of(target)), "")
     if owner and receivers:
-        output.say(f"Its owner {owner} is notified of faults through {' and '.join(receivers)}.")
+        output.say(f"Its owner, {owner}, is notified of faults through {' and '.join(receivers)}.")
     elif owner:
-        output.say(f"Its owner {owner} is not notified of faults: no entry in `notices` lists this owner.")
+        output.say(f"Its owner, {owner}, is not notified of faults: no entry in `notices` lists this owner.")
     elif commands and (change := owned(target, commands)):
-        output.say("It has no owner to notify. To set one:")
+        output.say("This target has no owner to notify. To set an owner:")
         output.remedy(change, "", 2)
 
 
@@ -218,12 +218,12 @@ class _Printer(Value):
             output.dump({**_answer_json(answer, self.commands), "never": opt_out, **told})
         elif answer.target is None:
             selected = describe_selectors(answer.selectors)
-            output.say(f"{answer.entry}: does not select this target: it selects {selected}", "bold")
+            output.say(f"{answer.entry}: does not select this target; it selects {selected}", "bold")
             kinds = {selector.kind for selector in answer.selectors}
             if target.kind in kinds:
                 output.say(f"  To include it, change the `select` section of the monkey {answer.entry}.", "yellow")
             elif "node" in kinds and target.platform == "kubernetes":
-                output.say("  Its pods can still be affected by a fault on their node.", "yellow")
+                output.say("  This target's pods can still be affected by a fault on their node.", "yellow")
         elif not answer.fault:
             found = output.count(len(answer.findings), "finding") if answer.findings else "no findings"
             output.say(f"{answer.entry}: {found} for {answer.target} ({answer.use})", "bold")
@@ -251,15 +251,15 @@ class _Printer(Value):
     def _print_next_runs(self, answer: MonkeyAnswer) -> None:
         """Print the next runs, the guards that would deny the fault in them, and the changes that would allow it."""
         if answer.entry in self.after_rollouts:
-            output.say("  next run: after the next rollout of its workload")
+            output.say("  next run: after the next rollout of the target's workload")
         elif not answer.later:
-            output.say("  This monkey has no next run: its schedule is manual, or never matches.")
+            output.say("  This monkey has no upcoming runs: its schedule is manual or never fires.")
         for denying, runs in groupby(answer.later, lambda run: tuple(verdict.guard for verdict in run.denied)):
             self._print_runs(list(runs), denying, approved=BY_APPROVAL if answer.approval else "")
         _print_changes(advice(answer, self.commands).changes, 2)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], denying: Sequence[str], approved: str) -> None:
-        """Print consecutive upcoming runs that have the same result, and any denials that do not apply yet."""
+        """Print consecutive upcoming runs that have the same result, and any denials that apply then but not now."""
         times = ", ".join(output.local(run.at, self.zone) for run in runs)
         result = f"denied by {', '.join(denying)}" if denying else f"allowed{approved}"
         output.say(f"  next {'runs' if len(runs) > 1 else 'run'}: {result}, at {times}")
@@ -273,7 +273,7 @@ class _Printer(Value):
             return
         if not part.found:
             selected = describe_selectors(part.selectors)
-            output.say(f"{part.entry}: no target in {scope}: this monkey selects {selected}", "bold")
+            output.say(f"{part.entry}: no target in {scope}; this monkey selects {selected}", "bold")
             return
         groups = output.count(part.groups, "group")
         output.say(f"{part.entry}: {output.count(part.found, 'target')} in {scope}, in {groups}", "bold")

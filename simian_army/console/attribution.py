@@ -1,6 +1,7 @@
 """Decide from the ledger whether a fault affected a workload around a given time: yes, no or unknown.
 
-"No" requires proof: the name resolves, the ledger covers that time, and no fault leaves room for doubt.
+The verdict is "no" only if the workload's name can be resolved, the ledger covers that time, and every fault can be
+ruled out.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ AROUND = timedelta(days=1)
 
 
 class Asked(Value):
-    """The subject of a search: specific ``targets`` and their workloads, or a whole ``namespace`` of a ``platform``."""
+    """What the user searched for: ``targets`` and their workloads, or a whole ``namespace`` on a ``platform``."""
 
     label: str
     targets: Sequence[Target] = ()
@@ -46,7 +47,7 @@ class Asked(Value):
         return {target.group for target in self.targets if target.kind != "node"} - {""}
 
     def way_of(self, intent: AuditEvent) -> str:
-        """Return how a fault affects the searched targets: ``directly``, ``indirectly``, or empty if it does not."""
+        """Return whether a fault affects these targets ``directly`` or ``indirectly``, or "" if it does neither."""
         data, groups = IntentData.of(intent), self.groups
         if self.namespace:
             is_inside = data.scope == self.namespace
@@ -57,7 +58,7 @@ class Asked(Value):
         return "indirectly" if groups.intersection(groups_around(intent)) else ""
 
     def may_be_affected_by(self, intent: AuditEvent) -> bool:
-        """Return True if a fault could have affected the searched targets in a way that the ledger does not record.
+        """Return True if a fault could have affected these targets in a way that the ledger does not record.
 
         The ledger does not list affected workloads that are on a different platform from the fault.
         """
@@ -74,9 +75,11 @@ class Asked(Value):
 class PastFault(Value):
     """A fault from the ledger, with the period in which it had an effect.
 
-    ``way`` is how the fault affected the searched targets (see ``Asked.way_of``). ``until`` is None while the fault is
-    active. ``is_certain`` means that the injection was confirmed, and ``has_lasting_harm`` means that no recovery was
-    observed. ``may_have_lasted`` means that the watchdog reverted the fault, possibly only after the queried time.
+    - ``way``: how the fault affected the targets that the user searched for (see ``Asked.way_of``).
+    - ``until``: when the effect ended, or None while the fault is active.
+    - ``is_certain``: the injection was confirmed.
+    - ``has_lasting_harm``: the fault caused a failure or was force-closed, and no recovery has been observed.
+    - ``may_have_lasted``: the watchdog reverted the fault, but may have done so only after the queried time.
     """
 
     intent: AuditEvent
@@ -99,7 +102,7 @@ class PastFault(Value):
 
 
 def read_intents(ledger: SqlLedger, moment: datetime) -> list[AuditEvent]:
-    """Return the INTENDED events of the faults near ``moment``, and of older faults that may have ended late."""
+    """Return the INTENDED events of faults that began near ``moment``, and of older ones that may have ended late."""
     found = {}
     for intent in ledger.read({"phase": Phase.INTENDED}, since=moment - 2 * AROUND):
         if intent.at > moment + AROUND:
@@ -150,7 +153,7 @@ def identify(name: str, known: Sequence[Target]) -> Asked:
 def read_faults(
     ledger: SqlLedger, watchdog: WatchdogState, intents: Sequence[AuditEvent], asked: Asked, moment: datetime
 ) -> list[PastFault]:
-    """Return the faults that affected the searched targets or that may have been active at ``moment``."""
+    """Return the faults that affected the targets in ``asked``, or that may have been active at ``moment``."""
     late = _late_runs(ledger)
     wanted = [each for each in intents if asked.way_of(each) or each.run in late or _was_planned_for(each, moment)]
     found = []
@@ -181,18 +184,18 @@ def _end_of(fault: FaultRecord, *, by_watchdog: bool) -> datetime | None:
 
 
 def has_lasting_harm(fault: FaultRecord) -> bool:
-    """Return whether the fault failed or was force-closed, with no recovery observed since."""
+    """Return whether the fault was force-closed, or caused a failure from which no recovery has been observed."""
     is_forced = fault.ending.is_forced
     has_recovered_later = bool(fault.later and EndData.of(fault.later).recovered is not None)
     return is_forced or bool(fault.harm or (fault.judged and is_bad_outcome(fault.judged) and not has_recovered_later))
 
 
 def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) -> Iterator[str]:
-    """Yield the reasons to suspect, without proof, that a fault affected the searched targets at ``moment``."""
+    """Yield the reasons to suspect, without proof, that a fault affected the targets in ``asked`` at ``moment``."""
     for fault in faults:
         about, is_near = f"{fault.what} (run {fault.intent.run})", fault.distance(moment) <= MARGIN
         if fault.way and is_near:
-            yield f"{about} was about to be injected, but the ledger does not show whether it was injected"
+            yield f"{about} was about to be injected, but the ledger does not show whether that happened"
         elif fault.way and fault.has_lasting_harm and fault.intent.at < moment:
             yield f"{about} affected this target earlier, and no recovery has been recorded since"
         elif fault.way and fault.may_have_lasted:

@@ -1,4 +1,4 @@
-"""Read the state that can be slow to fetch: the fleet and game day leaders, halts, and watchdog records.
+"""Read state that can be slow to fetch: the leaders of the fleet and of game days, halts, and watchdog records.
 
 All open pages share the results. Nothing is read while no page is open, and a source that hangs delays a page only
 briefly.
@@ -50,7 +50,7 @@ class SharedReading(Struct, Generic[T]):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def begin(self) -> Callable[[], tuple[T | None, str]]:
-        """Start a read unless a recent one exists. Return a function that waits for the result or the error text."""
+        """Start a read unless one is recent or in progress. Return a function that waits for its result or error."""
         with self._lock:
             if self._latest is None or (self._latest.done() and self.clock.monotonic() - self._begun >= FRESH):
                 self._latest, self._begun = in_background(self.read), self.clock.monotonic()

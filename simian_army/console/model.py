@@ -16,16 +16,18 @@ from simian_army.core.errors import Refused
 from simian_army.core.values import Value, replace
 from simian_army.report.model import Status
 
-MAY_NOT_START = "this console can only view and stop faults; to start them, set `console: {start: true}`"
+MAY_NOT_START = "this console can only view and stop faults; to allow starting faults, set `console: {start: true}`"
 
 
 class Console(Value):
     """The dependencies shared by all views.
 
-    - ``context``: the process's context, for reading. ``agents_fleet``: the agent's fleet, if running in an agent.
-    - ``game_days``: the files that the page offers to start. ``readings``: the leader, halt and watchdog state.
-    - ``stopping``: set when the console shuts down. ``closing``: the cleanup callbacks, which run next and may wait for
-      a view's background work.
+    - ``context``: the process's context, used for reading.
+    - ``readings``: the cached state of the leader, halts and the watchdog.
+    - ``agents_fleet``: the agent's fleet, if the console runs in an agent.
+    - ``game_days``: the game day files that users can start from the console.
+    - ``stopping``: set when the console shuts down.
+    - ``closing``: cleanup callbacks. They run after ``stopping`` is set, and may wait for a view's background work.
     """
 
     context: Context
@@ -67,7 +69,7 @@ class Visit(Value):
 
     @property
     def context(self) -> Context:
-        """The console's context, with events attributed to this actor.
+        """The console's context, with events attributed to the user who pressed the button.
 
         Use `open_context` to run faults or game days.
         """

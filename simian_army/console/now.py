@@ -1,4 +1,4 @@
-"""The *now* view: active faults with their initiator and deadline, reverted faults, and tasks that need a person."""
+"""The *now* view: active faults, who started them and when they end, plus recently ended faults and open tasks."""
 
 from __future__ import annotations
 
@@ -72,7 +72,10 @@ class OpenRun(Value):
 
 
 class Task(Value):
-    """An item that needs attention, with suggested commands. ``workloads`` get no faults until ``run`` is analysed."""
+    """An item that needs attention, with suggested commands.
+
+    ``workloads`` lists the workloads that receive no new faults until ``run`` has been analysed.
+    """
 
     text: str
     run: str
@@ -139,7 +142,7 @@ def _with_halts(line: Answer, around: FleetState) -> Answer:
 
 
 def _harm_left(context: Context) -> Iterator[str]:
-    """Yield a warning for each ended fault that may have left something broken and whose run is not yet analysed."""
+    """Yield a warning for each fault that has ended but may have left damage, unless its run has been analysed."""
     for attempt in context.ledger.attempts(context.clock.now()):
         if attempt.stopped and not attempt.open:
             fault = read_record(context.ledger.query(run=attempt.run)).faults.get(attempt.target)
@@ -228,7 +231,7 @@ def _agent_text(around: FleetState, *, holds_faults: bool, is_overdue: bool) -> 
         watchdog = (
             " A revert is overdue; the watchdog keeps trying."
             if is_overdue
-            else " The watchdog will revert the faults at their deadline."
+            else " The watchdog will revert each fault at its deadline."
         )
         ends = watchdog if around.watchdog.runs else " No watchdog is running either, so stop the faults here."
         return (

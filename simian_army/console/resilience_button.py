@@ -1,4 +1,4 @@
-"""The button that runs `simian test` on a workload, in a thread that ends with the console."""
+"""The button that runs `simian test` on a workload. The test runs in a thread, and stops when the console exits."""
 
 from __future__ import annotations
 

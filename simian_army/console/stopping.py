@@ -1,4 +1,4 @@
-"""The buttons that stop faults and lift a halt. They do what `simian revert`, `halt` and `resume` do."""
+"""The buttons that stop faults and lift a halt. They are equivalent to `simian revert`, `halt` and `resume`."""
 
 from __future__ import annotations
 
@@ -91,7 +91,10 @@ def _stop_namespace(visit: Visit) -> Answer:
 
 
 def _stop_everything(visit: Visit) -> Answer:
-    """Halt the fleet, then revert all faults and wait for the result, because there may be no agent to revert them."""
+    """Halt the fleet, then revert all faults and wait for the result.
+
+    The halt alone is not enough, because there may be no running agent to revert the faults.
+    """
     loaded = visit.console.context.loaded
     try:
         halted = halt_fleet(loaded, visit.values.get("reason", ""), visit.actor, look_for_agent=False)
@@ -105,13 +108,16 @@ def _stop_everything(visit: Visit) -> Answer:
     lines, result = [*answer.lines], f"{answer.word} {answer.text}"
     leader, error = visit.console.readings.leader.begin()()
     if halted.event and leader and leader.config is None:
-        text = f"which {leader.name} might not use: halt that agent in its own console. {result}"
+        text = f"which {leader.name} might not be using. Halt that agent from its own console. {result}"
         return Answer("Halted in this ledger,", text, "failed" if left.held else "inconclusive", lines)
     if halted.event is None:
-        lines.append(f"The halt is in {halt_file(loaded).where}, so it only affects agents with this configuration.")
+        lines.append(
+            f"The halt is stored in {halt_file(loaded).where}, so it only affects agents with this configuration."
+        )
     elif not leader and not error:
         lines.append(
-            "No agent uses this ledger. If your agent runs in a cluster, it is not halted: stop it in its own console."
+            "No agent uses this ledger. If your agent runs in a cluster, it has not been halted. Halt it from its own "
+            "console."
         )
     return Answer("Halted:", f"new faults are blocked. {result}", answer.status, lines)
 
@@ -135,12 +141,15 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
         done, loaded = list[RevertedFault](), visit.console.context.loaded
         rest = revert_without_ledger(loaded, run, reverted_by(visit.actor, reason), done.append)
         ended = [f"{each.orphan.fault.target}: reverted. Verified: {each.proof.detail}" for each in done]
-        note = f"The ledger is unavailable ({error}), so the faults were found from marks and the watchdog's records."
+        note = f"The ledger is unavailable ({error}), so marks and the watchdog's records were used to find the faults."
         return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
 
 
 def _result_of(revert: Callable[[], _Left]) -> _Left:
-    """Call ``revert`` and return its result. Errors go into ``doubts``, so that other reverts are still reported."""
+    """Call ``revert`` and return its result.
+
+    A ``SimianError`` is recorded in the result's ``doubts``, so that the other reverts are still reported.
+    """
     try:
         return revert()
     except SimianError as error:

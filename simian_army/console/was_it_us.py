@@ -167,7 +167,8 @@ def _verdict(
         when = f"{span(distance)} {side} {at}" if distance >= timedelta(seconds=1) else f"at {at}"
         return Answer("Yes.", f"{found.what} affected {label}, {when}.", "failed")
     if rollbacks:
-        return Answer("Yes.", f"{label} had no fault around {at}, but the agent started rolling it back.", "failed")
+        text = f"{label} had no fault around {at}, but the agent started rolling back its release."
+        return Answer("Yes.", text, "failed")
     if doubts:
         return Answer("Unknown.", f"A fault may have affected {label} around {at}.", "inconclusive", doubts)
     return Answer("No.", f"According to the ledger, {label} had no fault within {span(MARGIN)} of {at}.")
@@ -196,7 +197,7 @@ def _rollbacks(context: Context, asked: Asked, moment: datetime) -> Iterator[Aud
 
 
 def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
-    """Resolve a name and evaluate the guards, like `simian why`. If a platform fails, use only the ledger."""
+    """Resolve a name and evaluate the guards, like `simian why`. If a platform query fails, use only the ledger."""
     try:
         with console.fleet() as fleet:
             report = why.why_report(fleet.engine_context, fleet.monkeys)

@@ -35,7 +35,7 @@ CACHED_PLOTS = 32
 
 
 class ShownResult(Value):
-    """The coverage cell of one test or fault, with the timeline of its run if there is one."""
+    """The result of one test or fault in the coverage table, with the timeline of its run if there is one."""
 
     test: str
     cell: Cell
@@ -128,7 +128,7 @@ def _runs_to_analyse(context: Context, workload: WorkloadCoverage) -> Iterator[s
 def _analyse(visit: Visit) -> Answer:
     run, causes, notes = visit.values.get("run", ""), _causes_in(visit.values), list[str]()
     if not run or not run.isprintable():
-        raise UsageError("the request does not name a run")
+        raise UsageError("the request does not specify a run")
     with visit.open_context() as context:
         events = events_of(context, run)
         is_blocking = any(attempt.run == run for attempt in blocking_faults(context))

@@ -1,7 +1,7 @@
-"""Announcements, which notify owners of a run's faults in advance. The run may inject only the announced faults.
+"""Announce a run's faults to workload owners in advance. The run may then inject only the announced faults.
 
-Each announcement is an ANNOUNCED event, written after all of its notifications were sent, so it survives a crash or a
-change of leader. The event has no run id, because the run may never start.
+Once all of its notifications have been sent, an announcement is stored in the ledger as an ANNOUNCED event, so that it
+survives a crash or a change of leader. The event has no run id, because the run may never start.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def to_event_data(announcement: Announcement) -> AnnouncementData:
 
 
 def from_event(event: AuditEvent) -> Announcement:
-    """Return the announcement in an ANNOUNCED event.
+    """Return the announcement that an ANNOUNCED event records.
 
     Raises:
         KeyError, TypeError, ValueError: the event is malformed.

@@ -81,7 +81,8 @@ class PendingApproval(Value):
 def to_event_data(pending: PendingApproval) -> PendingData:
     """Return the payload of the PENDING event, which has everything another process needs to resume the fault.
 
-    The stored keys must not change: ``strikes`` is the target's kind, and ``at`` is the time of the run.
+    The payload's stored key names must not change. The target's kind is stored as ``strikes``, and the time of the run
+    as ``at``.
     """
     run, fault, target = pending.run, pending.fault, pending.fault.target
     return PendingData(
@@ -126,7 +127,7 @@ def answered_faults(ledger: Ledger, runs: Iterable[str]) -> set[tuple[str, str]]
 
 
 def still_pending(ledger: Ledger, events: Iterable[AuditEvent]) -> Sequence[PendingApproval]:
-    """Return the faults in these PENDING events that still await approval, in order.
+    """Return the faults that still await approval, out of those that these PENDING events record, in event order.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -137,7 +138,7 @@ def still_pending(ledger: Ledger, events: Iterable[AuditEvent]) -> Sequence[Pend
 
 
 def pending_approvals(ledger: Ledger, now: datetime) -> Sequence[PendingApproval]:
-    """Return all faults that currently await approval, in order.
+    """Return all faults that currently await approval, oldest first.
 
     Raises:
         LedgerError: the ledger cannot be read.

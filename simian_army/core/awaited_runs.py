@@ -1,6 +1,7 @@
-"""Runs that are triggered by a rollout. Each is recorded in the ledger as soon as the rollout completes.
+"""Track the runs that rollouts trigger.
 
-A crash or a change of leader therefore neither loses nor repeats a run.
+Each run is recorded in the ledger as soon as its rollout completes, so that a crash or a change of leader neither loses
+nor repeats it.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ class AwaitedRun(Value):
 
 
 def read_awaited_runs(ledger: Ledger, now: datetime) -> Sequence[AwaitedRun]:
-    """Return the runs that a rollout has triggered but that have not started yet, in order.
+    """Return the runs that a rollout has triggered but that have not started yet, oldest first.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -73,7 +74,7 @@ def read_awaited_runs(ledger: Ledger, now: datetime) -> Sequence[AwaitedRun]:
 
 
 def key_for(ledger: Ledger, monkey: str, workload: Target, revision: str, *, is_newest: bool) -> str:
-    """Return the ledger key for a monkey's run after a rollout to this revision, or an empty string if none is due.
+    """Return the ledger key for a monkey's run after a rollout to this revision, or "" if no run is due.
 
     Each revision gets one run. If the revision already had a run, that run's key is returned, so the ledger rejects the
     duplicate. The exception is a run that was abandoned because the revision was rolled back too soon: the next rollout

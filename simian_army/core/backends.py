@@ -31,16 +31,16 @@ class Ledger(Protocol):
     ) -> tuple[AuditEvent | None, Sequence[Verdict]]:
         """Record the intent to inject a fault, if ``recheck`` allows it and its target has no active fault.
 
-        ``recheck`` is called inside the transaction with the faults that started since ``since`` (by default, in the
-        last 8 days). Return ``(event, ())`` if the intent was recorded, or ``(None, verdicts)`` if it was denied.
+        ``recheck`` is called inside the transaction with the faults that started at or after ``since``, which defaults
+        to 8 days ago. Return ``(event, ())`` if the intent was recorded, or ``(None, verdicts)`` if it was denied.
         """
         ...
 
     def attempts(self, since: datetime) -> Sequence[Attempt]:
-        """Return the faults that started since ``since``, oldest first, excluding dry runs.
+        """Return the faults that started at or after ``since``, oldest first, excluding dry runs.
 
-        Older faults are included if they are still active or still block their group. Resilience tests are omitted,
-        unless their pod cannot be deleted.
+        Older faults are included if they are still active or if they failed and have not been analysed yet. Resilience
+        tests are omitted, unless their pod cannot be deleted.
         """
         ...
 
@@ -51,7 +51,8 @@ class Ledger(Protocol):
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
         """Return the faults that have no outcome yet, because their groups' recovery has not been evaluated.
 
-        Each is a pair of its INTENDED event and, if there is one, the event that ended it or marked it as STUCK.
+        Each fault is returned as a pair: its INTENDED event, and the event that ended it or marked it as STUCK (None if
+        there is no such event).
         """
         ...
 
@@ -62,13 +63,14 @@ class Ledger(Protocol):
     def query(
         self, *, run: str = "", entry: str = "", phase: str = "", since: datetime | None = None, after: int = 0
     ) -> Iterable[AuditEvent]:
-        """Return the events that match all given filters, in order. ``after`` is a sequence number."""
+        """Return the events that match all given filters, oldest first. ``after`` is a sequence number."""
         ...
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
-        """Return the JUDGED events of each of a monkey's runs that was judged after row ``after``, up to row ``to``.
+        """Return the JUDGED events of a monkey's runs that were judged within a range of ledger rows, oldest first.
 
-        All JUDGED events of those runs are returned in order, including any outside that range.
+        The range excludes row ``after`` and includes row ``to``. If a run has any JUDGED event in the range, all of its
+        JUDGED events are returned.
         """
         ...
 
@@ -77,11 +79,14 @@ class Ledger(Protocol):
         ...
 
     def with_key(self, beginning: str, *, after: int = 0) -> Sequence[AuditEvent]:
-        """Return the events whose key has this prefix, in order. The cost does not grow with the ledger's size."""
+        """Return the events whose key has this prefix, oldest first. The cost does not grow with the ledger's size."""
         ...
 
     def last_seq(self) -> int:
-        """Return the newest event's sequence number, or 0 if there is none. Cheap enough for four calls a second."""
+        """Return the newest event's sequence number, or 0 if there is none.
+
+        This is cheap enough to call four times a second.
+        """
         ...
 
     def first_seq(self, since: datetime) -> int:
@@ -117,7 +122,10 @@ class Lease(Protocol):
         ...
 
     def seconds_left(self) -> float:
-        """Return how many more seconds we are sure to hold the lease; 0 if not held or after ``stop_injections``."""
+        """Return how many more seconds we are guaranteed to hold the lease.
+
+        The result is 0 if we do not hold the lease, or if ``stop_injections`` has been called.
+        """
         ...
 
     def stop_injections(self) -> None:
@@ -133,7 +141,7 @@ class Lease(Protocol):
         ...
 
     def holder(self) -> dict[str, Any]:
-        """Return the ``actor``, ``pid`` and ``beat`` (ISO time of renewal) of the latest holder; empty if none.
+        """Return the latest holder's ``actor``, ``pid`` and ``beat`` (ISO renewal time), or ``{}`` if there is none.
 
         Raises:
             SimianError: the holder cannot be determined.
@@ -236,7 +244,7 @@ class Spool(Protocol):
         ...
 
     def read(self) -> tuple[Sequence[AuditEvent], int]:
-        """Return the spooled events in order, and their total size to pass to ``drop``."""
+        """Return the spooled events in order, and their total size. Pass the size to ``drop`` to delete them."""
         ...
 
     def drop(self, size: int) -> None:

@@ -37,8 +37,8 @@ class CachedRead(Struct, Generic[T]):
     def get(self, patience: float = 0.0) -> tuple[T | None, str]:
         """Return ``(result, "")`` from the latest read, or ``(None, error)`` if it failed.
 
-        The value is ``(None, "")`` until the first read has finished. If a read is in progress, wait until it finishes
-        or has been running for ``patience`` seconds.
+        The return value is ``(None, "")`` until the first read has finished. If a read is in progress, wait until it
+        finishes or has been running for ``patience`` seconds.
         """
         if self._reading and patience:
             wait([self._reading], max(0.0, self._started + patience - self.clock.monotonic()))

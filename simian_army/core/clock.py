@@ -85,7 +85,7 @@ def is_fresh(answer: ServerDate, clock: Clock) -> bool:
 
 
 def read_clocks(answer: ServerDate | None, clock: Clock) -> ClockReading | None:
-    """Return the current readings of the server's clock and ours, or None if no response had a Date.
+    """Return the current readings of the server's clock and ours, or None if no response had a Date header.
 
     The server's clock is estimated as the Date header plus the monotonic time that has elapsed since the response.
     """
@@ -100,7 +100,7 @@ def read_clocks(answer: ServerDate | None, clock: Clock) -> ClockReading | None:
 def carried_forward(reading: ClockReading, clock: Clock) -> ClockReading:
     """Bring an earlier reading up to date: advance the server's clock by the elapsed time, and reread ours.
 
-    If our clock was adjusted in the meantime, the result shows the difference.
+    If our clock was adjusted in the meantime, the adjustment shows up as a change in the skew between the two.
     """
     at = clock.monotonic()
     passed = timedelta(seconds=at - reading.at)

@@ -1,4 +1,4 @@
-"""Convert plain data to typed values from any thread."""
+"""Convert plain data to typed values in a thread-safe way."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ KEYS: Mapping[str, str] = {
 
 
 def key_of(verdict: Verdict) -> str:
-    """Return the configuration key behind a denial, or several separated by commas; empty if there is none."""
+    """Return the configuration keys that caused a denial, separated by commas, or an empty string if there are none."""
     if verdict.allowed:
         return ""
     fix_key = verdict.fix.key if verdict.fix and verdict.fix.key.startswith(("safety.", "platforms.")) else ""
@@ -42,5 +42,5 @@ def explain(verdict: Verdict) -> str:
 
 
 def with_key(reason: str, key: str) -> str:
-    """Append a configuration key to a reason that does not already name it."""
+    """Append a configuration key to a denial's reason, unless the reason already mentions that key."""
     return reason if key in reason else f"{reason} (see {key})"

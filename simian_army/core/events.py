@@ -62,7 +62,7 @@ ENDS = frozenset({Phase.REVERTED, Phase.FAILED, Phase.UNKNOWN, Phase.CLOSED, Pha
 class AuditEvent(RenamedValue):
     """One row of the ledger.
 
-    - ``actor``: who acted, as ``user@host``. ``entry``: the monkey's name in the configuration, empty if none ran.
+    - ``actor``: who acted, as ``user@host``. ``entry``: the monkey's configured name; empty if there is none.
     - ``target``: the target's id; empty if the event has no target.
     - ``dry_run``: the event is from a dry run. ``embedded``: it is from an embedded platform, such as the demo's.
     - ``config``: the digest of the configuration.
@@ -148,9 +148,10 @@ class StoppedGroup(Value):
 class Attempt(RenamedValue):
     """A fault as summarised from the ledger.
 
-    - ``at``: when its intent was recorded. ``phase``: its latest phase. ``open``: no phase in ENDS has occurred yet.
+    - ``at``: when its intent was recorded. ``phase``: its latest phase.
+    - ``open``: True until the fault reaches one of the phases in ``ENDS``.
     - ``target``, ``name``: the target's id and display name. ``places``: where the target ran at the time.
-    - ``groups``: other groups that have to recover from the fault.
+    - ``groups``: other groups that are expected to recover from the fault.
     - ``since``: when the fault became STUCK; None if it is not stuck.
     - ``stopped``: set if the fault failed and its run has not been analysed, which blocks its group.
     - ``cluster``: the uid of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
@@ -191,10 +192,10 @@ class EventFactory(Value):
         key: str = "",
         **data: Any,
     ) -> AuditEvent:
-        """Return an event with the current time.
+        """Return an event stamped with the current time.
 
-        ``data`` adds raw JSON under its stored keys, so that tests can write rows as other releases did. Production
-        code passes a ``payload``.
+        The keyword arguments in ``data`` are stored as raw JSON, so that tests can imitate rows written by other
+        releases. Production code passes a ``payload``.
         """
         about = EventData(target=_target_row(target)).data if target else {}
         return AuditEvent(
@@ -224,7 +225,7 @@ def target_name(event: AuditEvent) -> str:
 
 
 def verdict_rows(verdicts: Iterable[Verdict]) -> list[VerdictRow]:
-    """Return verdicts as event data."""
+    """Convert guard verdicts to the rows that are stored in an event's data."""
     return [
         VerdictRow(guard=v.guard, allowed=v.allowed, reason=explain(v))
         if v.code is None
@@ -239,7 +240,7 @@ def subjects_data(tested: Sequence[Subject], identity: Identity | None) -> Event
 
 
 def finding_data(finding: Finding) -> FindingData:
-    """Return a finding, without its target, as event data and for ``--json``."""
+    """Convert a finding, without its target, to the payload used in events and in ``--json`` output."""
     return FindingData(
         rule=finding.rule,
         severity=finding.severity,
@@ -282,7 +283,7 @@ def fault_json(fault: Fault, deadline: datetime) -> dict[str, Any]:
 
 
 def _origin_of(data: IntentData) -> Identity | None:
-    """Return the cluster of a recorded fault. Earlier releases recorded only its uid, or nothing."""
+    """Return the cluster of a recorded fault. Earlier releases recorded only the cluster's uid, or nothing at all."""
     if data.origin:
         found = OriginRow.from_json(data.origin.data, strict=True)
         return Identity(data.platform, found.id, found.endpoint, name=found.name, authority=found.authority)
@@ -304,7 +305,7 @@ def fleet_of(fired: AuditEvent) -> str:
 
 
 def fault_of(event: AuditEvent) -> tuple[Fault, datetime]:
-    """Return the fault in an INTENDED event, and its deadline in UTC.
+    """Return the fault that an INTENDED event records, and the fault's deadline in UTC.
 
     Raises:
         KeyError, TypeError, ValueError: the event's data is not in the format of ``fault_json``.
@@ -313,7 +314,9 @@ def fault_of(event: AuditEvent) -> tuple[Fault, datetime]:
 
 
 def fault_of_json(target_id: str, data: Json) -> tuple[Fault, datetime]:
-    """Return the fault that ``fault_json`` wrote, and its deadline in UTC. The data does not include ``target_id``.
+    """Return the fault that ``fault_json`` serialised, and its deadline in UTC.
+
+    ``target_id`` is a separate argument because ``data`` does not include it.
 
     Raises:
         KeyError, TypeError, ValueError: the data is not in the format of ``fault_json``.

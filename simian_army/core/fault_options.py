@@ -1,4 +1,7 @@
-"""Optional attributes that a fault kind may declare in addition to the `FaultKind` protocol. They are read once."""
+"""Optional attributes that a fault kind may declare in addition to those of the `FaultKind` protocol.
+
+They are read once, by ``FaultOptions.of``.
+"""
 
 from __future__ import annotations
 
@@ -42,8 +45,8 @@ class EndsAlone(Protocol):
 class FaultOptions(Value):
     """The optional attributes of a fault kind, with their defaults.
 
-    The first seven belong to the protocol. They are repeated here because some callers need them from a fault kind's
-    class, before an instance can be created.
+    The first seven attributes belong to the ``FaultKind`` protocol. They are repeated here because some callers need to
+    read them from a fault kind's class, before an instance can be created.
 
     Effects:
 
@@ -55,7 +58,7 @@ class FaultOptions(Value):
       ``blast_radius``. Faults with any other value are denied.
     - ``unavailable_for``: a method that returns ``unavailable`` for one fault, if the value depends on its parameters.
     - ``most_unavailable``: a method that returns how many members of each group in the blast radius become unavailable.
-      Default: all. The fault's ``others`` are already set.
+      Default: all. The fault's ``others`` are set before this method is called.
     - ``irreversible_because``: a method that returns why a reversible fault has effects that its revert cannot undo, or
       an empty string. It is called first with a target from a listing, and later with the fault's ``others`` set.
     - ``only_removes_pods``: True if the fault makes pods unavailable only by evicting or deleting them, so the run
@@ -186,7 +189,7 @@ class FaultOptions(Value):
         return _todays_value(self.unavailable if self.unavailable_for is None else self.unavailable_for(fault))
 
     def disturbs_reach(self, fault: Fault) -> bool:
-        """Return True if the groups in the blast radius must recover after this fault."""
+        """Return True if the recovery of the groups in the blast radius must be checked after this fault."""
         return self.stopped_by(fault) == BLAST_RADIUS or self.degrades is True
 
     def most_stopped(self, fault: Fault) -> int | None:
@@ -278,9 +281,10 @@ class FaultKinds(Mapping[str, FaultKind]):
         return len(self._kinds)
 
     def load_all(self) -> Self:
-        """Load every fault kind and its options now, since an upgrade may replace their files while the process runs.
+        """Load every fault kind and its options now, instead of on first use.
 
-        Otherwise an error in one kind's options could surface while faults of all kinds are being reverted.
+        An upgrade may replace their files while the process is running. With lazy loading, an error in one kind's
+        options could also surface while faults of all kinds are being reverted.
         """
         list(self.options.values())
         return self

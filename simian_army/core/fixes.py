@@ -23,7 +23,7 @@ def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
     if "/DaemonSet/" in group:
         text = f"run {group} on {needed} or more nodes, or exclude the DaemonSet from faults"
     elif now == 1:
-        one = f"{group} has one {noun.removesuffix('s')}, so any fault causes an outage"
+        one = f"{group} has only one {noun.removesuffix('s')}, so any fault causes an outage"
         text = f"{one}: run {needed} or more if several can run concurrently, or exclude the group from faults"
     else:
         text = f"run {needed} or more {noun} of {group}, or exclude the group from faults"
@@ -45,7 +45,7 @@ def join_fixes(fixes: Sequence[Fix]) -> Fix | None:
 
 
 def agree_on_members(denied: Sequence[Verdict]) -> list[Verdict]:
-    """Make all suggestions to enlarge the same group use the largest size, which satisfies every guard."""
+    """Where several guards suggest enlarging the same group, make them all suggest the largest of those sizes."""
     fixes = [verdict.fix for verdict in denied if verdict.fix and verdict.fix.key == _MEMBERS]
     enough = {fix.place: fix for fix in sorted(fixes, key=_count)}
     return [

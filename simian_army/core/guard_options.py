@@ -37,7 +37,8 @@ class GuardOptions(Value):
 
     - ``early``: for every candidate, before selection. The scene then has only the target, the time and the monkey.
     - ``when_recorded``: again inside the transaction that records the fault, because a fault recorded a moment ago
-      could change the verdict. The guard must decide from the scene alone, since it blocks other agents.
+      could change the verdict. The guard must decide from the scene alone, because the open transaction blocks
+      other agents.
     - ``while_held``: every few seconds while the fault is active. A denial ends the fault. The scene then has ``held``
       set, and has neither ``recent`` nor group health.
     - ``faults_only``: never for a resilience test, which harms no existing pod.
@@ -45,7 +46,7 @@ class GuardOptions(Value):
     What `simian plan` and `simian why` assume about later runs:
 
     - ``same_later``: the verdict for a target will not change, so the guard is called only once.
-    - ``temporary``: a denial expires without any change to the target or the configuration, like a blackout. The
+    - ``temporary``: a denial expires without any change to the target or the configuration, as a blackout does. The
       verdict depends only on data from a target listing, unless the guard is also ``same_later``.
 
     For ``early`` guards, which may be called for thousands of targets:

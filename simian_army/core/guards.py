@@ -65,7 +65,10 @@ class Guards(Sequence[Guard]):
 
 
 def ask_guards(guards: Sequence[Guard], scene: Scene) -> tuple[Verdict, ...]:
-    """Return every guard's verdict, in order. All guards run despite a denial, so the ledger records every reason."""
+    """Return every guard's verdict, in order.
+
+    The remaining guards are still called after a denial, so that the ledger records every reason.
+    """
     return tuple(ask_guard(guard, scene) for guard in guards)
 
 
@@ -122,7 +125,7 @@ class ThirdPartyGuard:
             return self._denial(str(error) if isinstance(error, PluginError) else type(error).__name__)
 
     def looks_back_to(self, now: datetime) -> datetime:
-        """Ask the plug-in guard how far back it needs the fault history. If the call fails, all faults are denied."""
+        """Return how far back the plug-in guard needs the fault history. If the call fails, all faults are denied."""
         looks_back_to = self._looks_back_to
         if looks_back_to is None:
             return now
@@ -137,7 +140,7 @@ class ThirdPartyGuard:
     def _read_options(self) -> GuardOptions:
         guard: object = self._guard
         if not callable(guard):
-            raise PluginError("not a guard: a guard must be a callable that takes a Scene")
+            raise PluginError("not a guard: expected a callable that takes a Scene")
         options = GuardOptions.of(guard)
         wrong = next((name for name in FLAGS if not isinstance(getattr(options, name), bool)), "")
         if wrong:

@@ -1,6 +1,6 @@
 """The HTTP client for probes, hooks, calendars and toxiproxy. Kubernetes and AWS have their own transports.
 
-- **Deadline.** ``timeout`` covers the whole exchange, however slowly the server sends. Only the DNS lookup, which
+- **Deadline.** ``timeout`` covers the whole exchange, however slow the server is. Only the DNS lookup, which
   Python cannot interrupt, is not covered.
 - **Size.** A body that exceeds ``limit``, or ends early, is an error.
 - **Proxies.** A request goes directly to the configured server. Only ``download`` honours ``HTTPS_PROXY``,
@@ -68,7 +68,7 @@ class HttpClient:
     """Sends requests to one server. Thread-safe."""
 
     def __init__(self, url: str, *, ca: str = "", connections: int = 1, proxy: str = "") -> None:
-        """Use the scheme, host and port of ``url``, and keep up to ``connections`` idle connections.
+        """Create a client for the scheme, host and port of ``url``, with up to ``connections`` idle connections.
 
         ``ca`` is a file of certificates to trust instead of the system's.
 
@@ -82,7 +82,7 @@ class HttpClient:
             manager = _pool_manager(proxy, maxsize=connections, ssl_context=tls)
             self._pool = manager.connection_from_host(_bracketed(parts), parts.port, parts.scheme)
         except ValueError:  # its text would quote the URL
-            raise HttpError("the URL or its proxy is invalid", "other", sent=False) from None
+            raise HttpError("the URL or the proxy URL is invalid", "other", sent=False) from None
         self._pool.ConnectionCls = _TlsConnection if self._pool.scheme == "https" else _Connection
         self._prefix = f"http://{_host(parts)}" if proxy and not tls else ""  # a proxy needs the whole URL
 
@@ -99,7 +99,7 @@ class HttpClient:
         """Send one request for ``target``, a path with its query. ``timeout`` is in seconds, ``limit`` in bytes.
 
         Raises:
-            HttpError: there is no complete response within the limits.
+            HttpError: no complete response arrived within the limits.
         """
         exchange = _Exchange(_CLOCK.monotonic() + timeout)
         token = _exchange.set(exchange)
@@ -134,7 +134,7 @@ def download(url: str, accept: str, *, timeout: float, limit: int) -> HttpRespon
     """Download a document of the media type ``accept``, following redirects. The URL may contain credentials.
 
     Raises:
-        HttpError: there is no complete response within the limits. The time spent on redirects counts too.
+        HttpError: no complete response arrived within the limits. ``timeout`` includes the time spent on redirects.
         ValueError: a redirect is unsafe, or there are too many.
     """
     deadline, parts = _CLOCK.monotonic() + timeout, split_url(url)
@@ -150,8 +150,8 @@ def download(url: str, accept: str, *, timeout: float, limit: int) -> HttpRespon
         # Drop the credentials, because the redirect may lead to another host.
         before, parts, login = parts.scheme, urlsplit(urljoin(parts.geturl(), response.headers["Location"])), {}
         if parts.scheme not in DEFAULT_PORTS or (before, parts.scheme) == ("https", "http"):
-            raise ValueError(f"the server redirects from {before} to {parts.scheme}, which is not allowed")
-    raise ValueError(f"the server redirects more than {MAX_REDIRECTS} times")
+            raise ValueError(f"the server redirected from {before} to {parts.scheme}, which is not allowed")
+    raise ValueError(f"the server redirected more than {MAX_REDIRECTS} times")
 
 
 def _pool_manager(proxy: str, **options: Any) -> urllib3.PoolManager:
@@ -192,7 +192,7 @@ def _read_body(response: urllib3.BaseHTTPResponse, limit: int) -> bytes:
 
 
 def _translate(error: BaseException, timeout: float, *, sent: bool) -> HttpError:
-    """Convert an exception to an ``HttpError``, using its root cause because urllib3's own messages include the URL."""
+    """Convert an exception to an ``HttpError``. Use the root cause, because urllib3's own messages include the URL."""
     while isinstance(error, urllib3.exceptions.HTTPError) and (cause := error.__cause__ or error.__context__):
         error = cause
     if isinstance(error, TimeoutError):

@@ -59,7 +59,9 @@ def query_keys(query: str) -> list[str]:
 
 
 def compile_selector(selector: Mapping[str, Any] | None) -> LabelMatcher:
-    """Return a function that matches labels against a LabelSelector. None matches nothing; empty matches all.
+    """Return a function that matches labels against a LabelSelector.
+
+    None matches nothing, and an empty selector matches everything.
 
     Raises:
         ValueError: the selector is malformed or has an unknown operator.

@@ -51,23 +51,29 @@ def sign(key: bytes, unsigned: Mark, target: Target) -> Mark:
     """
     if unsigned.deadline.tzinfo is None:
         raise UsageError(
-            f"the deadline {unsigned.deadline} of run {unsigned.run} has no time zone: pass an aware datetime"
+            f"the deadline {unsigned.deadline} of run {unsigned.run} has no time zone: pass a timezone-aware datetime"
         )
     mark = replace(unsigned, deadline=unsigned.deadline.astimezone(UTC), mac=_mac(key, unsigned, target.id))
     size = len(to_text(mark).encode())
     if size > MAX_BYTES:
-        problem = f"the mark, which holds the data for the revert, would be {size} bytes; the limit is {MAX_BYTES}"
+        problem = (
+            f"the mark, which stores the data needed to revert the fault, would be {size} bytes; "
+            f"the limit is {MAX_BYTES}"
+        )
         raise Refused(f"{mark.kind} on {target}: {problem}")
     return mark
 
 
 def verify(key: bytes, mark: Mark, target: Target, fleet: str) -> bool:
-    """Return True if ``fleet`` signed this mark and the signature names this target. Always False with an empty key."""
+    """Return True if ``fleet`` signed this mark and the signature covers this target.
+
+    If ``key`` is empty, the result is always False.
+    """
     return verify_for_id(key, mark, target.id, fleet)
 
 
 def verify_for_id(key: bytes, mark: Mark, target_id: str, fleet: str) -> bool:
-    """Return True if ``fleet`` signed this mark and the signature names the target with this id."""
+    """Return True if ``fleet`` signed this mark and the signature covers this target id."""
     if not key or mark.fleet != fleet:
         return False
     return hmac.compare_digest(_mac(key, mark, target_id).encode(), mark.mac.encode(errors="surrogatepass"))
@@ -105,7 +111,7 @@ def has_mark_label(obj: Json) -> bool:
 
 
 def marked_evidence(state: str, *, is_changed: bool, is_marked: bool) -> Evidence:
-    """Return the evidence for an active fault, which is in effect if its target is both changed and still marked."""
+    """Return the evidence for an active fault. The fault is in effect if its target is changed and still marked."""
     detail = f"{state}, {'marked' if is_marked else 'not marked'}"
     code = Code.LOST_MARK if is_changed and not is_marked else Code.OTHER  # the change itself is still in place
     return Evidence(is_changed and is_marked, detail, code=code, brief=state if is_marked else "")
@@ -157,10 +163,10 @@ def created_object_name(fault: Fault) -> str:
 
 
 def signed_target_id(mark: Mark, uid: str, place: str) -> str:
-    """Return the target id that must be named in the signature of a mark found on an object.
+    """Given a mark that was found on an object, return the target id that its signature must cover.
 
-    This is normally the object's own ``uid``. If the mark's undo data lists the object, by ``uid`` or by ``place``, it
-    is the id of the fault's target instead.
+    This is normally the object's own ``uid``. If the mark's undo data lists the object, by ``uid`` or by ``place``, the
+    id of the fault's target is returned instead.
     """
     target, objects = mark.undo.get(SIGNED_FOR), mark.undo.get(MARKED_OBJECTS)
     if isinstance(target, Mapping) and isinstance(objects, list) and (uid in objects or place in objects):

@@ -15,8 +15,9 @@ from simian_army.core.values import PublicValue, RenamedValue, Value
 
 
 class Pace(PublicValue):
-    """How often a group receives a fault: once every ``mean`` days on average (below 1 means several times a day).
+    """How often a group receives a fault.
 
+    - ``mean``: the average number of days between two faults. A value below 1 means more than one fault a day.
     - ``least``: the minimum number of days between two faults.
     - ``working``: count only working days, and inject no faults on other days.
     - ``steady``: maintain the mean even if the monkey does not run every day. Otherwise, the faults that fall on days
@@ -37,10 +38,10 @@ class Pace(PublicValue):
 
 
 class ClockReading(Value):
-    """Two clocks read at the same moment: ``theirs`` is the server's and ``ours`` is this machine's (aware, in UTC).
+    """A reading of the server's clock (``theirs``) and this machine's (``ours``), taken at the same moment.
 
-    ``doubt`` is the uncertainty, which is half the round-trip time. ``age`` is the time since the response arrived, and
-    ``at`` is the moment of the reading in monotonic seconds.
+    Both are timezone-aware UTC datetimes. ``doubt`` is the uncertainty, which is half the round-trip time. ``age`` is
+    the time since the server's response arrived, and ``at`` is the moment of the reading in monotonic seconds.
     """
 
     theirs: datetime
@@ -53,7 +54,7 @@ class ClockReading(Value):
 class Floor(Value):
     """A lower limit on a group's size: a PodDisruptionBudget, an autoscaler, or an ASG's MinSize.
 
-    ``room`` is how many more members may be disrupted now, or None if unknown. ``detail`` gives the numbers behind it.
+    ``room`` is how many more members may be disrupted now, or None if unknown. ``detail`` shows the underlying numbers.
     ``fix`` is the change that would allow one more disruption, or None if only waiting helps.
     """
 
@@ -89,11 +90,11 @@ class Target(RenamedValue):
     - ``id``: the uid or ARN, never just a name.
     - ``scope``: the namespace, or account/region; empty for a node.
     - ``group``: the top-level owner as ``scope/Kind/name``; empty if the target has no owner.
-    - ``created``: the creation time, aware and in UTC; None if the platform does not report it.
+    - ``created``: the creation time as a timezone-aware UTC datetime; None if the platform does not report it.
     - ``levels``: its owners and its namespace, nearest first.
     - ``facts``: the data that the monkey requests in its ``Needs``, plus what the platform adds when it reads the full
       target.
-    - ``replaced``: a controller (a workload or an Auto Scaling Group) replaces the target when it is destroyed.
+    - ``replaced``: True if a workload controller or an Auto Scaling Group replaces the target when it is destroyed.
     """
 
     platform: str
@@ -114,8 +115,9 @@ class Target(RenamedValue):
 
 
 class Selector(RenamedValue):
-    """A query for targets of one kind, in scopes that match any pattern (shell-style ``*``; a leading ``!`` excludes).
+    """A query for targets of one kind.
 
+    - ``scopes``: patterns for the scopes to search. ``*`` is a shell-style wildcard, and a leading ``!`` excludes.
     - ``labels``: a Kubernetes label query; on AWS it applies to tags.
     - ``fields``: field selectors, which the server evaluates.
     - ``names``: patterns like those in ``scopes``; empty means all.
@@ -141,7 +143,7 @@ class Fault:
     - ``hold``: the fault's duration; 0 for momentary faults, such as an eviction.
     - ``slot``: a run injects at most one fault per slot. Empty means the target's id.
     - ``others``: the blast radius as the guards saw it, that is, everything else the fault affects. Not recorded.
-    - ``groups``: the groups in the blast radius that have to recover. These are recorded.
+    - ``groups``: the groups in the blast radius that are expected to recover. Unlike ``others``, these are recorded.
     - ``instead``: fallbacks. If this fault does not apply to the target, the first applicable fallback is injected.
     - ``origin``: the cluster in which the fault was injected; None if not recorded (see core/origin.py).
     """
@@ -219,8 +221,9 @@ class Verdict(PublicValue):
     On a denial, ``final`` means that no other target would be allowed in this run either, and ``fix`` is the change
     that would allow the fault, or None if the guard does not know.
 
-    ``code`` distinguishes a built-in guard's denials, and ``scope`` is a halt's namespace. Plug-ins omit both.
-    ``key`` is the configuration key behind a denial, if it is more specific than the guard's own key.
+    ``code`` distinguishes a built-in guard's denials, and ``scope`` is the halted namespace if a halt caused the
+    denial. Plug-ins omit both. ``key`` is the configuration key behind a denial, if it is more specific than the
+    guard's own key.
     """
 
     guard: str
@@ -236,8 +239,8 @@ class Verdict(PublicValue):
 class Halt(PublicValue):
     """A halt of the whole fleet, or of one ``scope``, with who set it, when and why.
 
-    ``source`` is where it was set, and ``ends`` explains how to lift it. ``doubt`` means that a source is unreadable,
-    so a halt cannot be ruled out. ``reason`` then names the source and the error, and no fault is injected.
+    ``source`` is where the halt was set, and ``ends`` explains how to lift it. ``doubt`` means that a source is
+    unreadable, so a halt cannot be ruled out. ``reason`` then names the source and the error, and no fault is injected.
     """
 
     author: str
@@ -273,8 +276,9 @@ class Identity:
 
 
 class Health(PublicValue):
-    """A group's health: whether it is fully healthy (``whole``; None if unknown), and its ready and wanted counts.
+    """A group's health: how many of its members are ready, and how many are wanted.
 
+    - ``whole``: True if the group is fully healthy; None if unknown.
     - ``up``: the ids of the ready members.
     - ``floors``: the lower limits on the group's size.
     - ``moving``: the change in progress, such as a rollout; empty if there is none.
@@ -332,14 +336,14 @@ Each item has ``at`` (ISO time) and ``text``. The ledger stores the list under t
 class Evidence(PublicValue):
     """An observation of a target. ``holds`` is True if the target is in the expected state.
 
-    ``under_way`` means that the platform is still working, so check again later. The effect may already hold, as with a
-    machine that is shutting down.
+    ``under_way`` means that the platform is still applying the change, so the caller should check again later. The
+    effect may already hold, as with a machine that is shutting down.
 
     ``ending`` is set to ``COMPLETED``, ``ABORTED`` or ``BROKEN`` if an active fault has ended or must end. The fault is
     then reverted immediately. In a revert's evidence, ``ending`` reports how the fault had already ended.
 
-    ``code`` classifies the detail where a decision depends on it, such as ``lost-mark``. ``brief`` is the detail
-    without internal information, for use in results; empty if it would equal the detail.
+    ``code``, such as ``lost-mark``, classifies ``detail`` for callers that branch on it. ``brief`` is ``detail``
+    without internal information, for use in results. It is empty if the two would be the same.
     """
 
     holds: bool

@@ -66,7 +66,7 @@ class ReadsForCheck(Protocol):
     """A platform that can batch the reads needed to check one target."""
 
     def for_check(self, target: Target) -> Self:
-        """Return a view of the platform for one check of this target, which may cache the objects that it reads."""
+        """Return a view of the platform for one check of this target. The view may cache the objects that it reads."""
         ...
 
 

@@ -1,8 +1,8 @@
 """Check that a process is connected to a fault's origin: the cluster in which the fault was injected.
 
-In any other cluster a revert finds neither the target nor our mark, which looks exactly like success. Only Kubernetes
-needs this check. The id of an AWS or toxiproxy target contains its account and region, or its server, and those
-platforms raise ``WrongPlace`` instead of looking for the target anywhere else.
+In any other cluster, a revert would find neither the target nor our mark, and so would appear to have succeeded. Only
+Kubernetes needs this check. An AWS target's id contains its account and region, and a toxiproxy target's id contains
+its server. Those platforms raise ``WrongPlace`` instead of looking for the target anywhere else.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def confirm_reverts(
 def check_origin(platform: object, fault: Fault, *, by_address: bool = False) -> None:
     """Check that the platform is connected to the cluster in which the fault was injected.
 
-    Faults recorded by early releases do not name their cluster, and always pass.
+    Faults recorded by early releases do not name their cluster, so they always pass this check.
 
     Raises:
         WrongPlace: the platform is connected to another cluster.
@@ -89,7 +89,7 @@ def check_origin(platform: object, fault: Fault, *, by_address: bool = False) ->
 
 
 def was_injected_elsewhere(platforms: Mapping[str, object], intent: AuditEvent) -> bool:
-    """Return True if the fault in an INTENDED event was, or may have been, injected in another cluster."""
+    """Return True if the fault that ``intent`` records was, or may have been, injected in another cluster."""
     try:
         fault, _ = fault_of(intent)
     except (KeyError, TypeError, ValueError):
@@ -126,7 +126,7 @@ def describe_cluster(cluster: Identity) -> str:
     """Describe a cluster: ``cluster 5f1c0a52 (context eu, server https://eu.example.com, CA 9d2f41c07ab3)``."""
     parts = {"context": cluster.name, "server": cluster.endpoint, "CA": cluster.authority[:12]}
     details = ", ".join(f"{label} {value}" for label, value in parts.items() if value)
-    name = f"cluster {cluster.id}" if cluster.id else "a cluster whose uid cannot be read"
+    name = f"cluster {cluster.id}" if cluster.id else "a cluster whose UID cannot be read"
     return f"{name} ({details})" if details else name
 
 

@@ -1,8 +1,9 @@
 """The payload of each event type, with the keys under which the ledger stores it. No other module uses these keys.
 
 Write an event with ``event_factory.create(Phase.JUDGED, run, target, OutcomeData(outcome=CLEAN))``, and read it with
-``OutcomeData.of(event).outcome``. A field can be renamed, but not its key: existing ledgers and plug-ins depend on it.
-If a text field has a reason code, a second field with the prefix ``coded`` reads and writes both text and code.
+``OutcomeData.of(event).outcome``. A field can be renamed, but its key must not change, because existing ledgers and
+plug-ins depend on the keys. If a text field has a reason code, a second field with the prefix ``coded`` reads and
+writes both text and code.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ class TargetRow(Payload):
 class EventData(Payload):
     """The base of all payloads.
 
-    - ``request``: the row of the REQUESTED event that this event responds to.
+    - ``request``: the ledger sequence number of the REQUESTED event that this event responds to.
     - ``is_late``: the event was written late, because the ledger was unavailable.
     - ``tested``, ``location``: the workloads of a fault or a rollout, and where they run. Events written by early
       releases have neither field.
@@ -158,7 +159,7 @@ class DeniedRow(SelectedRow):
 
 
 class SelectionData(EventData):
-    """How many targets a run found, how many were eligible, and the maximum number of faults to inject.
+    """How many targets a run found, how many were eligible, and how many faults the run may inject.
 
     ``reports_only`` is true if the run's monkey is read-only.
     """
@@ -176,7 +177,7 @@ class RunData(SelectionData):
     - ``due``: the groups that were due for a fault. ``announced``: the targets whose owners were notified in advance.
     - ``gaps``: the namespaces, regions or servers that could not be read.
     - ``is_single``: the run is for one target or group.
-    - ``is_rehearsal``: this is a dry run by a CLI command that was not the fleet's leader.
+    - ``is_rehearsal``: this is a dry run, started from the CLI by a process that was not the fleet's leader.
     """
 
     at: datetime = time("at")
@@ -269,7 +270,7 @@ class AnnouncementData(EventData):
 class CheckedData(EventData):
     """A fault with the guards' verdicts.
 
-    On its own, this is the payload of a DENIED event with a target or, in a dry run, of a SKIPPED event with a target.
+    This class is used directly for DENIED events that have a target, and for a dry run's SKIPPED events that have one.
     """
 
     fault: str = text("kind")
@@ -315,11 +316,12 @@ class OriginRow(Payload):
 
 
 class IntentData(FaultData):
-    """The payload of an INTENDED event, which the watchdog's record also stores.
+    """The payload of an INTENDED event. The same data is stored in the fault's watchdog record.
 
     - ``undo``: the data needed to revert the fault, if it is reversible. For a momentary fault, ``before`` has what
       ``prepare`` returned.
-    - ``reached``: the other groups that have to recover. ``undisturbed``: affected groups that need no recovery.
+    - ``reached``: the groups besides the target's that must recover.
+    - ``undisturbed``: the affected groups that do not need to recover.
     - ``recovery_limit``: the time allowed for recovery, in seconds. A fault without a limit gets no JUDGED event.
     - ``approved``: who approved the fault. ``spare``: the kubectl command that stops the fault or exempts its workload.
     """
@@ -429,7 +431,8 @@ class EndData(EventData):
     - ``inconclusive``: why the outcome will be inconclusive, if that is already known.
     - ``steps``: the actions that the platform took during the fault, as reported by the fault kind. ``timed_steps``
       has the time and text of each step.
-    - ``recovered``: the seconds that the group of a momentary fault took to recover; None if no recovery was seen.
+    - ``recovered``: the seconds that the target's group took to recover from a momentary fault; None if no recovery
+      was seen.
     - ``is_forced``: ``author`` closed the fault without a revert, and gave ``reason``. ``was`` is its previous phase,
       and ``left`` lists the changes that remain.
     """
@@ -453,7 +456,7 @@ class EndData(EventData):
 
     @property
     def reports_recovery(self) -> bool:
-        """True if the event ends a momentary fault, such as an eviction, whose group has recovered or was deleted."""
+        """True if the event reports that a group recovered or was deleted after a momentary fault, like an eviction."""
         return "recovered" in self.data
 
 
@@ -522,7 +525,7 @@ class ResilienceData(EventData):
 
 
 class CauseRow(Payload):
-    """One cause of a failed run, with its remedy and the owner of that remedy."""
+    """One cause of a failed run, with its remedy and who is responsible for the remedy."""
 
     why: str = text("why")
     remedy: str = text("remedy")
@@ -532,7 +535,7 @@ class CauseRow(Payload):
 class AnalysisData(EventData):
     """The payload of an ANALYSED event, which records why a run failed.
 
-    ``groups`` are the groups in which the failed run blocked further faults.
+    ``groups`` lists the groups in which further faults were blocked because of the failure.
     """
 
     author: str = text("author")
@@ -544,7 +547,7 @@ class AnalysisData(EventData):
 class SteadyStateData(EventData):
     """The payload of MEASURED and CONCLUDED events, whose other keys come from ``Measurement`` and ``Conclusion``.
 
-    - ``step``: the number of a game day's step; 0 for the whole day.
+    - ``step``: the number of a game day's step; 0 for the whole game day.
     - ``subject``: what was tested, if it was not a fault.
     - ``runs``: the runs that a game day's conclusion covers.
     - ``unmeasured``: why a workload's clients were not measured. An event with this field has no measurement.
@@ -606,12 +609,12 @@ class ChangeData(EventData):
 
 
 class RequestData(EventData):
-    """The payload of a REQUESTED event, a command's request to the agent.
+    """The payload of a REQUESTED event, which records a request from a CLI command to the agent.
 
     ``verb`` is ``once``, ``test``, ``revert`` or ``force``.
 
     - ``run``: the run to revert or close; empty for all. ``only``, ``fault``: the target and the fault of a new run.
-    - ``by_game_day``: the request comes from a game day's leader, which is relaying who or what ended the run.
+    - ``by_game_day``: a game day sent this revert request, and ``reason`` explains who or what ended the run.
     - ``step``: the game day step to run. ``number`` is its position, and ``day`` identifies the game day.
     - ``params``, ``seconds``: the parameters and the time limit of resilience tests.
     - ``settings``: the digests of the command's configuration. Early releases did not send them.
@@ -668,7 +671,7 @@ class HaltData(EventData):
 class ConfigData(EventData):
     """The payload of a CONFIGURED event: the digests of the current ``settings``, or why a new file was ``refused``.
 
-    ``by_command``: the process is not an agent, but a command that injects faults itself.
+    ``by_command`` is true if the event was written by a CLI command that injects faults itself, not by an agent.
     """
 
     file: str = text("file")
@@ -691,7 +694,10 @@ class ComparisonData(EventData):
 
     @staticmethod
     def pattern(quoted_name: str, *, is_good: bool) -> str:
-        """Return a SQL LIKE pattern for a comparison's ``good`` or ``entry`` rows. JSON keys must be sorted."""
+        """Return a SQL LIKE pattern for a comparison's ``good`` or ``entry`` rows.
+
+        The pattern assumes that the keys of the stored JSON are sorted.
+        """
         return f'"comparison":{quoted_name},%"{"good" if is_good else "entry"}":'
 
 

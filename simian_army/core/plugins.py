@@ -243,7 +243,7 @@ def _type_and_default(parameter: inspect.Parameter) -> str:
 def _load(kind: str, name: str, points: Sequence[EntryPoint]) -> Plugin:
     origins = list(dict.fromkeys(_origin(point) for point in points))
     if len(origins) > 1:
-        error = f"two packages provide it: {' and '.join(origins)}; uninstall one"
+        error = f"two packages provide this plug-in: {' and '.join(origins)}; uninstall one of them"
         return Plugin(kind, name, ", ".join(origins), error=error)
     point, origin = points[-1], origins[0]
     try:

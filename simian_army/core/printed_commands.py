@@ -1,4 +1,4 @@
-"""Build the commands that users copy from our output. Each names the configuration or cluster that it applies to."""
+"""Build the commands that users copy from our output. Each command names its configuration file or cluster."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ _PLAIN_IN_AWS = re.compile(r"[\w.:/+@-]*")
 
 
 class Destination(NamedTuple):
-    """The destination of printed commands: a configuration file, a kubeconfig context and an AWS profile."""
+    """What printed commands apply to: a configuration file, a kubeconfig context and an AWS profile."""
 
     config: Path | None = None
     context: str = ""
@@ -185,7 +185,10 @@ def _aws_text(text: str) -> str:
 
 
 def _fill(template: str, values: Sequence[CommandValue]) -> str:
-    """Fill each ``{}`` with a shell-quoted value. Empty if a value looks like an option or is not printable."""
+    """Replace each ``{}`` with a shell-quoted value.
+
+    Return an empty string if a value looks like an option or is not printable.
+    """
     words = [(value,) if isinstance(value, str) else tuple(value) for value in values]
     if any(word.startswith("-") or not word.isprintable() for several in words for word in several):
         return ""

@@ -38,8 +38,8 @@ from simian_army.core.values import PublicValue, RenamedValue, Value
 class Scene(RenamedValue):
     """Everything that a guard can see about one fault.
 
-    - ``now``: the time, aware and in UTC. ``fleet``: the fleet's name.
-    - ``use``, ``entry``: the monkey's plug-in, and its name in the configuration.
+    - ``now``: the current time, as a timezone-aware datetime in UTC. ``fleet``: the fleet's name.
+    - ``use``, ``entry``: the name of the monkey's plug-in, and the monkey's name in the configuration.
     - ``fault``: the proposed fault, with its target.
     - ``peers``: the discovered members of the target's group, including the target.
     - ``recent``: the faults of the last few days, from the ledger.
@@ -176,8 +176,8 @@ class FaultKind(Protocol):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         """Undo the fault, restoring only the fields that still have our values. Must be safe to repeat at any time.
 
-        The evidence ``holds`` when nothing of the fault remains: the prior state is restored, the target is gone, or
-        another writer has overwritten our values. The evidence's ``detail`` says which.
+        In the returned evidence, ``holds`` is True if no effect of the fault remains: the prior state is restored, the
+        target is gone, or another writer has overwritten our values. The evidence's ``detail`` says which.
         """
         ...
 
@@ -210,13 +210,13 @@ class Platform(Protocol):
         ...
 
     def identities(self) -> Sequence[Identity]:
-        """Return the identity of everything connected: the cluster, each account and region, or each server."""
+        """Return the identity of each connected system: the cluster, each account and region, or each server."""
         ...
 
     def marked(self, scopes: Collection[str] = ()) -> Iterable[tuple[Target, Mark | None]]:
         """Yield every target that is labelled as having an active fault, in the configured scopes and in ``scopes``.
 
-        The mark is None if it lacks a signature from this fleet that names this exact target. In that case, the
+        The mark is None if it lacks a signature from this fleet that covers this exact target. In that case, the
         target's ``mark`` fact holds the text that was found, which is empty if there is only the label. Marks of other
         fleets are omitted.
 
@@ -257,7 +257,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``announce``: how long before a scheduled run the target owners are notified; None if they are not.
     - ``announced``: the announced faults, if this run may inject only those.
     - ``pace``: how often each group gets a fault; None if the monkey selects among all targets.
-    - ``begun``: a search that is already running; ``search`` waits for its result.
+    - ``begun``: a target search that is already running. The ``search`` method waits for its result.
     - ``optional``: target kinds that a search may skip if they cannot be read.
     - ``only_in``: the only namespace that the faults may harm; empty if there is no such limit.
     - ``traffic``: if True, test requests are sent to the workloads that the monkey's faults affect.
@@ -371,9 +371,9 @@ class Notice(PublicValue):
 
 
 class Notifier(Protocol):
-    """Sends notifications. It is created with the arguments under ``with`` in the configuration.
+    """Sends notifications. Its constructor receives the arguments under ``with`` in the configuration.
 
-    It is called from its own thread, one call at a time.
+    Each notifier is called from its own thread, one call at a time.
     """
 
     def send(self, notice: Notice) -> None:
@@ -383,7 +383,7 @@ class Notifier(Protocol):
 
 @runtime_checkable
 class Checked(Protocol):
-    """A notifier whose arguments are validated only at agent startup, as validation is too slow for every command."""
+    """A notifier whose arguments are validated only at agent startup, as this is too slow to do for every command."""
 
     def wrong(self) -> Sequence[tuple[str, str, str]]:
         """Return the configuration problems that prevent this notifier from sending.

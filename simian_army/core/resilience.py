@@ -115,7 +115,7 @@ class ResilienceReport(Value, omit_defaults=True):
     """The results of all resilience tests on one workload in one run.
 
     ``workload`` is its group, such as ``shop/Deployment/web``. ``notes`` are sentences about the test pod. ``finished``
-    is the number of tests that have results. They are listed first, and the others have not run.
+    is the number of tests that have results. Those tests are listed first, followed by the ones that have not run.
     """
 
     workload: str
@@ -134,7 +134,10 @@ class Progress(Protocol):
     """The interface that running resilience tests use to report progress to the engine and to detect cancellation."""
 
     def update(self, report: ResilienceReport, activity: str = "") -> None:
-        """Record the results so far and the next ``activity``. Tests that have not run yet appear as not tested."""
+        """Record the results so far. Tests that have not run yet appear as not tested.
+
+        ``activity`` describes the next step, such as ``testing dependency cache``.
+        """
         ...
 
     def wait(self, seconds: float) -> bool:

@@ -33,8 +33,8 @@ class RevertFailure(Value):
     def repair(self, kind: str, namespace: str, name: str) -> tuple[str, str]:
         """Return an instruction and the kubectl command that repairs an object; both are empty if no repair is known.
 
-        The command contains only object and label names, because tenants may have written parts of the failure's
-        reason, and field values may be secret.
+        The command contains only object and label names. It includes neither the failure's reason, which tenants may
+        have partly written, nor field values, which may be secret.
         """
         # kubectl would read a value such as "pods,secrets" as several kinds.
         if not is_kind(kind):

@@ -1,6 +1,6 @@
 """The annotation that lets tenants exclude an object from faults on certain days, and the commands that set it.
 
-Excluding the current day also stops an active fault.
+If the annotation lists today's date, any active fault on the object is also stopped.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ def about_fault(fleet: str, run_id: str, kind: str, deadline: datetime, command:
     """
     how_to_stop = f" To stop it for today:\n{command}" if command else ""
     until = f"{deadline:%Y-%m-%d %H:%M:%S} UTC"
-    return f"A test by Simian Army.{how_to_stop}\n{kind} until {until}, by fleet {fleet}, run {run_id}"
+    return f"A test by Simian Army.{how_to_stop}\n{kind} until {until}, injected by fleet {fleet}, run {run_id}"
 
 
 def stop_command(zone: tzinfo, target: Target, hold: timedelta, deadline: datetime) -> str:

@@ -59,7 +59,8 @@ STDIN = "-"
 class SortedTargets(tuple[Target, ...]):
     """Targets that the caller has already sorted by id.
 
-    A plan draws from the same targets in hundreds of runs, and checking their order in each run would double its time.
+    A plan selects from the same targets in hundreds of runs. Checking their order in each run would make planning take
+    twice as long.
     """
 
     __slots__ = ()
@@ -279,7 +280,7 @@ def _suggest(name: str, found: Sequence[Target], scopes: set[str], finder: str) 
     if not found:
         return f"{finder} found no targets; `{simian('plan')}` shows what each monkey selects"
     kinds = ", ".join(sorted({plural(target.kind) for target in found}))
-    return f"none of the {len(found)} targets ({kinds}) that {finder} found has a similar name"
+    return f"{finder} found {len(found)} targets ({kinds}), but none has a similar name"
 
 
 WORKLOADS = "workloads"

@@ -63,7 +63,8 @@ def suggest(name: str, known: Iterable[str], similarity: float = SIMILAR) -> str
     """Return a suggestion such as ``did you mean minutes?`` for ``minuts``; empty if no known name is similar.
 
     For a hyphenated name (``pod-kill``), every word must be similar, or ``name`` must be another tool's name for the
-    same thing. A looser match would be unsafe: ``pod-failure``, for example, has a different effect on a target.
+    same thing. A looser match would be unsafe, because faults with similar names, such as ``pod-kill`` and
+    ``pod-failure``, can have different effects.
     """
     meant = closest(name, known, similarity)
     return meant and f"did you mean {meant}?"
@@ -100,7 +101,7 @@ def _is_typo(word: str, other: str) -> bool:
 
 @lru_cache(maxsize=1024)
 def span(length: timedelta) -> str:
-    """Format a duration, such as ``1 d 2 h`` or ``1 min 30 s``. Less than a second gives ``0 s``."""
+    """Format a duration, such as ``1 d 2 h`` or ``1 min 30 s``. Anything under a second is shown as ``0 s``."""
     rest = max(0, int(length.total_seconds()))
     parts: list[str] = []
     for size, unit in UNITS:
@@ -111,7 +112,10 @@ def span(length: timedelta) -> str:
 
 
 def age(length: timedelta) -> str:
-    """Format a duration in its largest whole unit, such as ``3 h``, so that many targets share the same denial text."""
+    """Format a duration in its largest whole unit, such as ``3 h``.
+
+    The low precision gives targets of a similar age the same denial message.
+    """
     seconds = int(length.total_seconds())
     for size, unit in UNITS:
         if seconds >= size:
@@ -206,7 +210,7 @@ _ENCODINGS = {codecs.BOM_UTF8: "utf-8-sig", codecs.BOM_UTF16_LE: "utf-16", codec
 
 
 def decode(content: bytes) -> str:
-    """Decode a file as UTF-8, or as UTF-16 if it has a byte-order mark, as written by ``>`` in PowerShell.
+    """Decode a file as UTF-8, or as UTF-16 if it has a UTF-16 byte-order mark, which PowerShell's ``>`` writes.
 
     Raises:
         UnicodeDecodeError: the file has a different encoding.

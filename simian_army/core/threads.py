@@ -58,7 +58,7 @@ class ThreadPools:
         self._pools[pool].submit(work)
 
     def close(self) -> None:
-        """Wait for running work, and cancel queued work, which the next process will pick up."""
+        """Wait for running work to finish, and cancel queued work. The next process picks up the cancelled work."""
         for pool in self._pools.values():
             pool.shutdown(wait=True, cancel_futures=True)
 
@@ -85,7 +85,7 @@ class TimeLimited:
         """Call ``work`` and return its result.
 
         Raises:
-            Late: the call timed out. Until it returns, every further call raises ``Late`` immediately.
+            Late: the call timed out. Until ``work`` returns, every further call raises ``Late`` immediately.
             PluginError: ``work`` raised something other than an Exception, such as SystemExit.
             Exception: any error that ``work`` raised.
         """
@@ -161,7 +161,7 @@ class PeriodicWork(Protocol):
 
 
 class PeriodicTask(Struct):
-    """Runs ``work`` in a thread every ``every`` seconds. ``stop`` waits up to ``leave`` seconds for it to finish."""
+    """Runs ``work`` in a thread every ``every`` seconds. ``stop`` waits up to ``leave`` seconds for the thread."""
 
     work: PeriodicWork
     clock: Clock

@@ -20,7 +20,7 @@ V = TypeVar("V")
 class Value(Struct, frozen=True):
     """Base class for immutable values, which are declared like frozen dataclasses.
 
-    Each dataclass slows startup by up to a millisecond, while a ``Value`` class costs almost nothing. For the same
+    Defining a dataclass adds up to a millisecond to startup, while a ``Value`` class costs almost nothing. For the same
     reason, mutable classes derive from ``Struct`` unless they need a dataclass feature.
     """
 
@@ -83,7 +83,7 @@ class _TakesOlderNames(StructMeta):
 
 
 class RenamedValue(PublicValue, metaclass=_TakesOlderNames):
-    """Base class for public values with renamed fields, whose older names plug-ins may still use."""
+    """Base class for public values with renamed fields. Plug-ins can still use the older field names."""
 
 
 def constructor(of: type[V]) -> type[V]:
@@ -103,7 +103,7 @@ class Names(Iterable[str], Container[str], Protocol):
 
 
 class LazyMapping(Mapping[str, V]):
-    """Creates each value on first access with ``make(name)``. If ``make`` returns None, the key is missing."""
+    """Calls ``make(name)`` to create each value on first access. If it returns None, the key is treated as missing."""
 
     def __init__(self, names: Names, make: Callable[[str], V | None]) -> None:
         self._names = names

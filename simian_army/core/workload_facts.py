@@ -123,7 +123,7 @@ class Autoscaler(Value):
 
     @property
     def may_leave_none(self) -> bool:
-        """True if KEDA may scale the workload to zero pods, which it can do even though its HPA's minimum is 1."""
+        """True if KEDA may scale the workload to zero pods, which is possible even though the HPA's minimum is 1."""
         return self.kind == SCALED_OBJECT and self.least <= 1
 
 
@@ -144,7 +144,8 @@ class PastFault(Value):
     - ``days``: the days since its outcome was recorded.
     - ``seconds``: how long the workload took to recover; None if unknown.
     - ``steady_state``: ``held``, ``broken`` or ``inconclusive``; empty if it was not measured.
-    - ``requests``: how many probe requests were sent to the workload during the fault, not counting bare connections.
+    - ``requests``: how many probe requests were sent to the workload between the injection and the outcome. Bare
+      connections do not count.
     - ``probes``: the configured probes that sent those requests; empty if they went to the workload's own Service.
     """
 
@@ -162,7 +163,7 @@ class History(Value):
     """A workload's faults in the last ``HISTORY_DAYS`` days, and how to inject the next one.
 
     - ``faults``: newest first.
-    - ``opted_in``: True if its pods may receive faults.
+    - ``opted_in``: True if the workload's pods may receive faults.
     - ``days``: the workload's age; None if unknown.
     - ``commands``: for each fault kind that a configured monkey can inject into its pods, the command that does so.
     """

@@ -1,4 +1,4 @@
-"""The embedded AWS: a moto server on a free port of 127.0.0.1."""
+"""The embedded AWS API: a moto server on a free port of 127.0.0.1."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ class CloudServer(EmbeddedServer):
     def url(self) -> str:
         """The server's URL."""
         if self._moto is None:
-            raise UsageError("the embedded AWS server is not started")
+            raise UsageError("the embedded AWS server has not been started")
         return f"http://127.0.0.1:{self._moto.get_host_and_port()[1]}"
 
     def start(self) -> None:

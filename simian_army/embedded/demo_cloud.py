@@ -17,7 +17,7 @@ _IMAGE = "ami-0123456789abcdef0"
 
 @contextmanager
 def demo_cloud_server() -> Iterator[CloudServer]:
-    """Start an embedded AWS with the demo's resources, and yield the server."""
+    """Start an embedded AWS server with the demo's resources, and yield it."""
     with CloudServer() as server:
         demo_cloud(server.url)
         yield server

@@ -1,7 +1,7 @@
 """A simulated kubelet for the demo's test pods.
 
-It never executes a pod's command or hooks. Every test pod runs ``DemoServer`` and the real sidecar in one thread, and
-they talk over loopback sockets. Only a native preStop sleep and the grace period in the pod's spec have any effect.
+It never executes a pod's command or hooks. Every test pod runs ``DemoServer`` and the real sidecar in one thread,
+connected by loopback sockets. Only a native preStop sleep and the grace period in the pod's spec have any effect.
 """
 
 from __future__ import annotations

@@ -21,7 +21,7 @@ OPTED_IN = "shop-*"
 
 
 class DemoProxies(Value):
-    """The demo's toxiproxy. ``url`` is its API, and ``front`` is the URL of the proxy ``shop-web``."""
+    """The demo's toxiproxy server. ``url`` is the URL of its API, and ``front`` is that of the ``shop-web`` proxy."""
 
     url: str
     front: str
@@ -64,7 +64,7 @@ class Backend:
 
     @property
     def url(self) -> str:
-        """The backend's URL. ``address`` is the same in ``host:port`` form, for a proxy's ``upstream``."""
+        """The backend's URL. For a proxy's ``upstream``, use ``address``, which has the form ``host:port``."""
         return f"http://{self.address}"
 
     async def _open(self) -> None:

@@ -18,7 +18,7 @@ PROXY_OPT_IN = "platforms.toxiproxy.opt_in"
 
 
 class Change(Value):
-    """A denial, and the change that would make its guard allow the fault."""
+    """A denial, and the change that would make the denying guard allow the fault."""
 
     guard: str
     reason: str
@@ -110,7 +110,7 @@ def _change_for_step(step: str) -> str:
         case "pace":
             return f"wait until the group is selected, or inject the fault once: {simian('once MONKEY')}"
         case "dry-run":
-            return "set dry_run: false in the configuration, which enables real faults for all monkeys"
+            return "set `dry_run: false` in the configuration; this enables real faults for all monkeys"
         case "lock":
             return "wait until that run has finished"
     return SEE_REASON

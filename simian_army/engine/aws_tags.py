@@ -1,4 +1,4 @@
-"""Build the AWS CLI commands that set or remove a tag, which differ from service to service."""
+"""Build the AWS CLI commands that set or remove a tag. The commands differ from service to service."""
 
 from __future__ import annotations
 

@@ -153,12 +153,12 @@ def find_reach(context: CheckContext, entry: ConfiguredMonkey, fault: Fault) -> 
 
 
 def scopes_of(fault: Fault, reach: Sequence[Target]) -> frozenset[str]:
-    """Return the scopes of the target and its blast radius, each of which may have its own halt."""
+    """Return the scopes of the target and its blast radius. Each scope may have its own halt."""
     return frozenset({fault.target.scope, *(other.scope for other in reach)}) - {""}
 
 
 def health_of_groups(entry: ConfiguredMonkey, members: Mapping[str, Target], *, floors: bool) -> Mapping[str, Health]:
-    """Return the health of each group, which is unknown if the read fails.
+    """Return the health of each group. If the read fails, every group's health is reported as unknown.
 
     ``members`` maps each group's name to one of its members.
     """

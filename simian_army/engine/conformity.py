@@ -1,4 +1,4 @@
-"""Run the read-only monkeys in one pass over all targets, taken from the live platforms or from manifests."""
+"""Run the read-only monkeys in one pass over all targets, which come from the live platforms or from manifests."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
 
     Raises:
         PlatformError: a platform could not be read.
-        LedgerError: a rule needs the history of faults, which could not be read.
+        LedgerError: a rule needs the fault history, and the ledger could not be read.
     """
     reporting = [entry for entry in context.monkeys.values() if not entry.monkey.needs.faults]
     checked: dict[str, Target] = {}

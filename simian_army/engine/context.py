@@ -36,7 +36,7 @@ class FleetContext:
     def is_dry_run(self, entry: ConfiguredMonkey) -> bool:
         """Return True if the fleet or this monkey is in a dry run.
 
-        Commands use ``Settings.is_dry_run`` before a context exists.
+        Before a context exists, CLI commands use ``Settings.is_dry_run`` instead.
         """
         return self.dry_run or entry.dry_run
 
@@ -105,7 +105,7 @@ class EngineContext(SelectContext, CheckContext, MeasureContext):
     def leads(self) -> bool:
         """True if this process is the leader.
 
-        A CLI command that performs a dry run while an agent is running is not the leader, so that dry run does not
+        A CLI command that performs a dry run while an agent is running is not the leader, so its dry run does not
         affect later runs.
         """
         return self.lease.seconds_left() > 0

@@ -67,9 +67,9 @@ class Due(Value):
 class DueAfter(Value):
     """The configured ``due_after`` intervals.
 
-    ``fleet`` is the fleet-wide interval, and ``monkeys`` holds each monkey's own. A group is due if it has had no fault
-    at all within the fleet-wide interval, or none from a given monkey within that monkey's interval. An interval of
-    None never makes a group due. Faults in clusters other than ``cluster_uid`` do not count.
+    ``fleet`` is the fleet-wide interval, and ``monkeys`` holds the per-monkey intervals. A group is due if it has had
+    no fault at all within the fleet-wide interval, or none from a given monkey within that monkey's interval. An
+    interval of None never makes a group due. Faults in clusters other than ``cluster_uid`` do not count.
     """
 
     ledger: Ledger
@@ -83,7 +83,7 @@ class DueAfter(Value):
         return self.fleet is not None or self.monkeys.get(entry) is not None
 
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
-        """Return the groups of these eligible targets that are due for a fault from this monkey.
+        """Return the groups that are due for a fault from this monkey, among the groups of these eligible targets.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -116,7 +116,7 @@ class DueAfter(Value):
 class _LastEvent(Value):
     """A group's latest opt-in or opt-out event.
 
-    ``since`` is when it opted in, or None if it has opted out. ``entry`` is the monkey that noticed the change, and
+    ``since`` is when the group opted in, or None if it opted out. ``entry`` is the monkey that noticed the change, and
     ``seq`` is the event's row in the ledger.
     """
 
@@ -200,7 +200,7 @@ def _event(rule: str, group: str, last: _LastEvent | None, event_factory: EventF
 def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
     by = f" from {monkey}" if monkey else ""
     days = limit / timedelta(days=1)
-    return f"opted in since {since:%Y-%m-%d %H:%M} UTC, no fault{by} for {days:g} d (due_after)"
+    return f"opted in since {since:%Y-%m-%d %H:%M} UTC, but has had no fault{by} for {days:g} d (`due_after`)"
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:

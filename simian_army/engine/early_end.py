@@ -66,7 +66,7 @@ def objection_to(
 ) -> Reason:
     """Return a reason to end an active fault if a guard now denies it or its monkey is no longer configured.
 
-    ``entry_of_step`` returns the monkey created for a game day step, given its name and the fault kind.
+    ``entry_of_step`` returns the monkey created for a game day step, given the monkey's name and the fault kind.
 
     Raises:
         PlatformError: the platform could not be read.
@@ -149,7 +149,7 @@ class ConsentCheck(Struct):
     lock: threading.RLock
 
     def may_go_on(self, open_fault: OpenFault, objection: Callable[[HeldFault], Reason]) -> bool:
-        """Return whether the fault may continue. If it may not, this method sets its ``end_reason``."""
+        """Return whether the fault may continue. If it may not, set the fault's ``end_reason``."""
         if open_fault.end_reason:  # decided while this check waited for a thread
             return False
         reason = check_consent(open_fault, objection)
@@ -179,7 +179,7 @@ class SleepDetector(Struct):
 
     Active faults went unchecked during the pause, and the watchdog may have reverted them. Only monotonic times are
     compared, because the wall clock may simply have been adjusted. The monotonic clock stops while a machine is
-    suspended, so that case is caught by the lease instead, which uses both clocks and therefore expires.
+    suspended, so this class cannot detect a suspend. The lease catches that case: it uses both clocks, so it expires.
     """
 
     clock: Clock

@@ -1,7 +1,7 @@
 """The flow of a fault: find, screen, select, check, prepare, record, inject, observe, hold. Read this file first.
 
-Each step is a module in this package. `find.py` covers the first two, which an agent starts shortly before a run is
-due. The last step, `hold.py`, runs in the background and reverts the fault.
+Each step is a module in this package. `find.py` covers the first two steps, which an agent starts shortly before a run
+is due. The last step, `hold.py`, runs in the background and reverts the fault.
 """
 
 from __future__ import annotations
@@ -95,8 +95,8 @@ class Engine(Value):
         """Run one monkey once. ``at`` is the time for which the run was scheduled or requested.
 
         ``request`` is the ledger row of the request, if the run was requested manually. ``only`` restricts the
-        selection to one target id or one group. ``on_warnings`` receives an allowed fault's warnings before it is
-        injected.
+        selection to one target id or one group. ``on_warnings`` receives an allowed fault's warnings before the fault
+        is injected.
 
         Raises:
             LedgerError: the ledger cannot be written; nothing more is injected.

@@ -52,8 +52,9 @@ Key: TypeAlias = tuple[str, str]
 
 
 class PendingResult(Struct):
-    """A fault that has ended but has no outcome yet. ``since`` is in monotonic seconds, and ``limit`` in seconds.
+    """A fault that has ended but has no outcome yet.
 
+    - ``since``: the monotonic time from which recovery is measured. ``limit``: the seconds allowed for recovery.
     - ``groups``: the groups in the blast radius that must also recover. ``recovered``: their recovery times in seconds.
     - ``next_check``: when to check the groups again. ``checked``: True once they have been checked.
     - ``cluster``: the uid of the target's Kubernetes cluster, if known.
@@ -92,10 +93,10 @@ class GroupRecoveryCheck(Struct):
     """Checks the groups of ended faults until they recover or ``recovery_limit`` expires.
 
     If it is unknown whether a group recovered in time, the fault fails. If the group's desired size is unknown, the
-    fault is inconclusive instead. Some targets, such as nodes, have no health to check; a reverted fault on them passes
-    as soon as the groups in its blast radius have recovered.
+    fault is inconclusive instead. Some targets, such as nodes, have no health to check; a reverted fault on such a
+    target passes as soon as the groups in its blast radius have recovered.
 
-    ``write`` writes events. ``is_reverting`` returns True while reverts are running; they take priority over checks.
+    ``write`` writes events. ``is_reverting`` returns True while reverts are running; reverts take priority over checks.
     A result is held back as long as ``waits_for_pods`` returns True for it. If ``measurements`` has probes for the run,
     the result is also held back until the probes reach a conclusion, which may change the result.
     """
@@ -119,7 +120,7 @@ class GroupRecoveryCheck(Struct):
         return ResultWriter(self.context.event_factory)
 
     def ended(self, updates: Sequence[FaultUpdate]) -> list[AuditEvent]:
-        """Handle faults that have just ended: return the outcomes that are already known, and monitor the rest."""
+        """Handle faults that have just ended: return any outcomes already known, and monitor the faults without one."""
         new = [update for update in updates if not update[0].judged]
         return self._known(
             [event for open_fault, phase, data in new for event in self._judge_end(open_fault, phase, data)]
@@ -331,7 +332,7 @@ class GroupRecoveryCheck(Struct):
 
 
 class ResultWriter(Value):
-    """Creates the JUDGED events, which record outcomes. The ledger stores only the first one for each fault."""
+    """Creates the JUDGED events, which record outcomes. The ledger stores only the first JUDGED event of each fault."""
 
     event_factory: EventFactory
 

@@ -1,4 +1,4 @@
-"""Fill in each workload's ``history`` fact: its faults in the ledger, and how to inject the next one."""
+"""Fill in each workload's ``history`` fact: its past faults, and the commands for injecting another."""
 
 from __future__ import annotations
 

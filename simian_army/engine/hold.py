@@ -1,8 +1,8 @@
 """Step 9, hold: keep each fault in place until it must end, then revert it and check that its group recovers.
 
-A reversible fault ends at its deadline, or earlier if the fleet is halted, the opt-in is withdrawn, a health check
-fails, a pod crashes, the watchdog is lost, the agent stops, or the platform ends it. A fault that cannot be reverted,
-such as a killed pod, stays active until its group has recovered.
+A reversible fault ends at its deadline, or earlier if the fleet is halted, the target's opt-in is withdrawn, a health
+check fails, a pod crashes, the watchdog is lost, the agent stops, or the platform ends the fault. A fault that cannot
+be reverted, such as a killed pod, stays active until its group has recovered.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class FaultHolder:
     - ``health`` returns the health of a target's group.
     - ``groups_health`` returns the health of several groups, given their platform and names.
     - ``pod_sources`` maps each platform to the object that reads its pods.
-    - ``has_opted_in`` returns whether a caller's pod has opted in to a fault.
+    - ``has_opted_in`` returns whether a pod that calls the target has opted in to the fault.
     """
 
     context: EngineContext
@@ -134,7 +134,7 @@ class FaultHolder:
 
     @contextmanager
     def injecting(self) -> Iterator[None]:
-        """Make ``stop`` wait for an injection in progress, so that its fault is reverted too."""
+        """Mark an injection as in progress, so that ``stop`` waits for it and reverts the new fault too."""
         with self._lock:
             self._injections += 1
         try:
@@ -147,7 +147,7 @@ class FaultHolder:
         """Register the fault with the watchdog before it is injected.
 
         Raises:
-            Refused: the watchdog did not confirm, so the fault must not be injected.
+            Refused: the watchdog did not confirm the registration, so the fault must not be injected.
         """
         if self._is_reversible(held):
             self.watchdog.entrust(held)
@@ -172,7 +172,7 @@ class FaultHolder:
             raise
 
     def hold(self, held: HeldFault, end_reason: Reason = NO_REASON) -> None:
-        """Start tracking an injected fault. Revert it immediately if ``end_reason`` is set, or else by its deadline."""
+        """Track an injected fault and revert it by its deadline, or immediately if ``end_reason`` is set."""
         with self._lock:
             open_fault = self._open.setdefault(held.key, OpenFault(held, end_reason))
             if self._is_reversible(held):
@@ -219,12 +219,12 @@ class FaultHolder:
     # For commands, recovery and the agent
 
     def open(self, run: str = "") -> list[HeldFault]:
-        """Return the active faults of one run or all runs, including irreversible ones whose group is recovering."""
+        """Return the active faults of ``run`` (default: all runs), including irreversible faults awaiting recovery."""
         with self._lock:
             return [open_fault.held for open_fault in self._open.values() if run in ("", open_fault.held.run.id)]
 
     def held(self, run: str = "") -> list[HeldFault]:
-        """Return the faults of one run or all runs that still have to be reverted."""
+        """Return the faults that still have to be reverted, in the given run or, by default, in all runs."""
         return [held for held in self.open(run) if self._is_reversible(held)]
 
     def elsewhere(self, run: str = "") -> list[tuple[HeldFault, str]]:
@@ -244,8 +244,8 @@ class FaultHolder:
     def end(self, run: str, reason: Reason | str, target: str = "") -> int:
         """Request the revert of a run's faults, or only of its fault on ``target``. An empty ``run`` means all runs.
 
-        Without a ``target`` id, the affected runs also stop injecting faults. A plain string ``reason`` is the text
-        that a person or a game day gave with the request. Return the number of faults to be reverted.
+        If no ``target`` id is given, the affected runs also stop injecting faults. A plain string ``reason`` is the
+        explanation supplied by the user or game day that made the request. Return the number of faults to be reverted.
         """
         reason = Reason(Code.REQUESTED, reason) if isinstance(reason, str) else reason
         with self._lock:
@@ -270,7 +270,7 @@ class FaultHolder:
         self.pods.forget(held)
 
     def stop(self, grace: float, reason: str = "this process was stopped") -> list[HeldFault]:
-        """Revert all reversible faults within ``grace`` seconds and stop the threads. Return those not reverted."""
+        """Revert all reversible faults within ``grace`` seconds, stop the threads, and return any unreverted faults."""
         with self._lock:
             self._stop_reason = Reason(Code.SHUTDOWN, reason)  # for injections that are still in progress
             self.end("", self._stop_reason)
@@ -330,7 +330,7 @@ class FaultHolder:
             self._run("measurements", partial(self.measurements.measure, run))
 
     def _take_due(self, now: float) -> tuple[list[OpenFault], list[OpenFault]]:
-        """Return the faults to revert and those to check, flagged so that no other thread takes them too."""
+        """Return the faults to revert and the faults to check, marking them so that no other thread picks them up."""
         with self._lock:
             ending, others = list[OpenFault](), list[OpenFault]()
             for open_fault in self._open.values():

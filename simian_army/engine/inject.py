@@ -39,7 +39,7 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
     if kind.reversible and context.clock.monotonic() >= held.until:
         return Injection(refused="the fault's deadline passed before the injection could start")
     if context.lease.seconds_left() < context.timeout + LEASE_MARGIN:
-        return Injection(refused="the leader lease is lost or about to expire, so no new faults are injected")
+        return Injection(refused="the leader lease was lost or is about to expire, so no new faults are injected")
     try:
         with holder.revert_if_unknown(held):
             kind.inject(held.fault, held.mark)

@@ -1,4 +1,4 @@
-"""Decide when a fault that cannot be reverted, such as a killed pod, is over: once its group has recovered."""
+"""Detect the end of an irreversible fault, such as a killed pod. The fault is over once its group has recovered."""
 
 from __future__ import annotations
 
@@ -91,8 +91,9 @@ def _follow(
 def _record_effect(context: CheckContext, open_fault: OpenFault, seen: Evidence, write: Callable[..., None]) -> None:
     """Record that the fault's effect was observed. If the injection's result was unknown, record its success too."""
     held, fault = open_fault.held, open_fault.held.fault
+    confirmed = "the injection succeeded, as the fault's effect was observed"
     details = (
-        {Phase.INJECTED: f"the fault's effect confirms an injection that was in doubt: {open_fault.end_reason}"}
+        {Phase.INJECTED: f"{confirmed} (the earlier report was: {open_fault.end_reason})"}
         if open_fault.end_reason
         else {}
     )

@@ -63,7 +63,7 @@ def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callabl
 
 
 class EffectCheck(Struct):
-    """Detects when another user or controller undoes an active fault, or when the fault takes effect late.
+    """Detects when another user or controller undoes an active fault, or when a fault takes effect late.
 
     ``lock`` protects the state of the active faults, and ``write`` writes events.
     """
@@ -106,7 +106,7 @@ def _observe(kind: FaultKind, held: HeldFault) -> Evidence:
 
 
 def is_followed(context: CheckContext, fault: Fault) -> bool:
-    """Return True if the fault is irreversible and takes so long that the ``FaultHolder`` polls for its effect."""
+    """Return True if the fault is irreversible and takes effect so slowly that the ``FaultHolder`` must poll."""
     options = context.kinds.options[fault.kind]
     return options.effect_takes is not None and not options.reversible
 

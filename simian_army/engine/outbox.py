@@ -59,11 +59,11 @@ class Outbox(Struct):
             self._keep()
 
     def ledger_is_away(self) -> None:
-        """Stop attempting writes until ``retry`` finds that the ledger is back."""
+        """Stop attempting writes until ``retry`` finds that the ledger is available again."""
         self._is_away = True
 
     def retry(self) -> None:
-        """Write the buffered events, if the ledger is back."""
+        """Write the buffered events, if the ledger is available again."""
         with self._ledger_lock:
             self._write_waiting()
         if self._is_away:

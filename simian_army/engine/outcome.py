@@ -33,7 +33,8 @@ class CheckedFault(Value):
     - ``scene``: the scene in which the guards allowed it; None once the run has finished handling the fault.
     - ``approved``: who approved it, if approval was needed.
     - ``warnings``: the warnings to show before it is injected.
-    - ``tested``: snapshots of the workloads that have to recover from it. ``identity``: where they run, if known.
+    - ``tested``: snapshots of the workloads that must recover from it. ``identity``: where those workloads run, if
+      known.
     - ``planned_tests``: the resilience tests to run, if the fault creates a test pod.
     """
 
@@ -64,7 +65,7 @@ def denial(guard: str, reason: str, *, final: bool = False) -> Verdict:
 
 
 class Candidates(Value):
-    """The targets that a monkey found, the eligible ones among them, and why the others are ineligible.
+    """The targets that a monkey found, the eligible ones among them, and the reasons that the others are ineligible.
 
     - ``spared``: the number of denied targets, by guard and reason.
     - ``around``: all found targets if the run is restricted to one target or group; otherwise empty.

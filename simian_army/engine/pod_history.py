@@ -20,9 +20,10 @@ _NOT_OBSERVED = ("Unknown", "ContainerStatusUnknown")
 
 
 class Restart(Value):
-    """One or more terminations of a container. ``count`` is their number, and ``termination`` describes the last.
+    """One or more terminations of a container.
 
-    ``is_updated`` is True if the pod's spec was changed, which restarts containers even though they have not failed.
+    ``count`` is the number of terminations, and ``termination`` describes the most recent one. ``is_updated`` is True
+    if the pod's spec was changed, which restarts containers even though they have not failed.
     """
 
     at: datetime
@@ -58,13 +59,13 @@ class PodHistory(Struct):
         return self.latest.is_ready and not self.leaving
 
     def was_stable(self, since: datetime) -> bool:
-        """Return True if the pod was ready at this time, and had not restarted shortly before."""
+        """Return True if the pod was ready at the time ``since``, and had not restarted shortly before."""
         states = [is_ready for at, is_ready in self.readiness if at < since]
         restarted = any(since - STABLE_AFTER <= restart.at < since for restart in self.restarts)
         return self.created < since and states[-1:] == [True] and not restarted
 
     def crash(self, since: datetime) -> PodEvent | None:
-        """Return the pod's restarts since this time as one event; None if there were none."""
+        """Return the pod's restarts since the given time as one event; None if there were none."""
         restarts = [restart for restart in self.restarts if restart.at >= since]
         if not restarts:
             return None
@@ -115,7 +116,8 @@ class WorkloadHistory(Struct):
     """A ``PodListener`` that records the history of one workload's pods. Hold ``lock`` while reading it.
 
     - ``pods``: each pod's history, by uid.
-    - ``ready``: the times at which the number of ready pods changed; empty until the pods are first listed.
+    - ``ready``: the time and new count of each change in the number of ready pods; empty until the pods are first
+      listed.
     - ``gaps``: what could not be read, and when that last happened.
     - ``restarted``: the pods that have restarted, by uid. ``restarts`` grows with each restart.
     """
@@ -155,8 +157,8 @@ class WorkloadHistory(Struct):
     def lowest_ready(self, since: datetime, *, is_late: bool = False) -> int | None:
         """Return the lowest number of ready pods since the given time; None if the pods were never listed.
 
-        Pods that became ready between that time and the first listing are assumed to have been unready simultaneously.
-        Set ``is_late`` if the first listing came too long after ``since`` for that assumption to be safe.
+        Pods that became ready between that time and the first listing are assumed to have all been unready at the same
+        moment. Set ``is_late`` if the first listing came too long after ``since`` for that assumption to be safe.
         """
         before = [count for at, count in self.ready if at < since]
         counts = [*before[-1:], *(count for at, count in self.ready if at >= since)]
@@ -209,8 +211,8 @@ def _new(pod: PodState, now: datetime) -> PodHistory:
 def _listed(pod: PodState, now: datetime) -> PodHistory:
     """Reconstruct a pod's recent history from the timestamps in its status.
 
-    To avoid delaying the injection, pods are not listed until afterwards. The timestamps reveal any crash between the
-    injection and that first listing.
+    Pods are first listed after the injection, so that the listing does not delay it. The timestamps reveal any crash
+    between the injection and that first listing.
     """
     long_ago = now - STABLE_AFTER / 2  # for times in the future, which only mean that our clock is behind
     restarts = list[Restart]()

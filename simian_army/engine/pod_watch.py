@@ -88,7 +88,10 @@ class WatchedFault(Struct):
         return min(lowest, count - 1) if has_left and history.was_replaced_unseen(self.since) else lowest
 
     def removed_pods(self) -> Iterator[PodHistory]:
-        """Yield the pods that the fault has evicted. Other pods may also terminate, as when a workload scales down."""
+        """Yield the pods that the fault has evicted.
+
+        Pods that terminate for other reasons, such as a scale-down, are not included.
+        """
         for pod in self.removable:
             history = self.histories.get(pod_group(pod))
             if history is None or not history.ready:
@@ -133,7 +136,7 @@ class PodWatch(Struct):
             self._faults.setdefault(held.key, WatchedFault(held, injected, frozenset(), frozenset(), (), Callers()))
 
     def start(self, held: HeldFault) -> None:
-        """Watch a fault that was injected, possibly by an earlier process."""
+        """Start watching the pods affected by a fault that this process or an earlier one injected."""
         overdue = (self.context.clock.now() - held.end).total_seconds()
         is_new = held.key not in self._faults
         if is_new and overdue < seconds_to_recover(self.context, held.fault):  # later crashes say nothing about it
@@ -161,7 +164,7 @@ class PodWatch(Struct):
         return due and self._checking.acquire(blocking=False)
 
     def check(self) -> None:
-        """Revert each fault whose watched pods include one that has crashed."""
+        """Revert each fault for which a watched pod has crashed."""
         try:
             for watched in list(self._faults.values()):
                 with self._lock:
@@ -211,7 +214,7 @@ class PodWatch(Struct):
         return replace(event, data=data.data)
 
     def forget(self, held: HeldFault) -> None:
-        """Stop watching the pods of a fault."""
+        """Stop watching the pods that a fault affects."""
         unused = list[WorkloadHistory]()
         with self._lock:
             watched = self._faults.pop(held.key, None)
@@ -231,7 +234,7 @@ class PodWatch(Struct):
             stop()
 
     def close(self) -> None:
-        """Stop watching the pods of all faults."""
+        """Stop watching all pods."""
         for watched in list(self._faults.values()):
             self.forget(watched.held)
 
@@ -325,9 +328,8 @@ class PodWatch(Struct):
         kept = sorted(events, key=lambda event: event.change not in _IMPORTANT)[:MAX_EVENTS]
         gaps = [gap for history in watched.histories.values() for gap, at in history.gaps.items() if at >= since]
         if watched.callers is None or not _is_read(watched, watched.histories):
-            gaps.append(
-                f"{'callers' if _is_read(watched, watched.groups) else 'pods'}: not read before the result was decided"
-            )
+            unread = "callers" if _is_read(watched, watched.groups) else "pods"
+            gaps.append(f"{unread}: they had not been read yet when the run's result was decided")
         gaps += [INTERRUPTED] if watched.is_taken_over else []
         lowest = {group: watched.lowest_ready(group) for group in affected}
         return PodReport(
@@ -378,7 +380,7 @@ def _removable(fault: Fault, options: FaultOptions) -> list[Target]:
 
 
 def _is_read(watched: WatchedFault, groups: Collection[str]) -> bool:
-    """Return True once the listing of these workloads' pods has succeeded or failed."""
+    """Return True once the pods of each of these workloads have been listed, or the listing has failed."""
     histories = [watched.histories.get(group) for group in groups]
     return all(history and (history.ready or history.gaps) for history in histories)
 

@@ -91,7 +91,10 @@ def mark_of(context: EngineContext, run: Run, fault: Fault, deadline: datetime, 
 def recheck_limits(
     context: EngineContext, checked: CheckedFault, recent: Sequence[Attempt], halt: Halt | None
 ) -> Sequence[Verdict]:
-    """Rerun the guards whose verdict may have changed, using the faults and halt seen in the ledger's transaction."""
+    """Rerun the guards whose verdict may have changed since the first check.
+
+    ``recent`` and ``halt`` are the recent faults and the current halt, as read within the ledger transaction.
+    """
     scene = checked.scene
     if scene is None:
         return [
@@ -111,7 +114,7 @@ def recheck_limits(
 def record_run(
     context: EngineContext, run: Run, selection: Selection, gaps: Sequence[str] = (), *, reports: bool = False
 ) -> bool:
-    """Record the start of a run, its selection, whether it is read-only, and any unreadable namespaces or regions.
+    """Record the start of a run, its selection, whether it is read-only, and any scopes that could not be read.
 
     Return False if this or another process has already started the monkey's run for this time.
     """
@@ -188,7 +191,7 @@ def _checks_data(checked: CheckedFault) -> CheckedData:
 
 
 def record_withdrawal(context: EngineContext, held: HeldFault, reason: str) -> None:
-    """Record that a fault with an INTENDED event was never injected, so that it no longer counts as active."""
+    """Record that a fault was never injected despite its INTENDED event, so that it no longer counts as active."""
     data = CheckedData(fault=held.fault.kind, reason=reason, verdicts=verdict_rows([denial(held.fault.kind, reason)]))
     context.ledger.append(context.event_factory.create(Phase.DENIED, held.run, held.fault.target, data))
 

@@ -95,7 +95,7 @@ class ResilienceRuns(Struct):
     _runs: dict[tuple[str, str], ResilienceRun] = field(default_factory=dict)
 
     def start(self, held: HeldFault) -> None:
-        """Start the tests of a test pod that has just been created."""
+        """Start running the tests on a test pod that has just been created."""
         run = self._runs[held.key] = ResilienceRun(self.context, held, self.write, lambda: self.is_ending(held))
         start_thread(lambda: self._run(run))
 

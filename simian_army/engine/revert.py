@@ -111,7 +111,7 @@ class OpenFault(Struct):
         """Set ``end_reason`` from ``evidence``, which is the fault kind's report of how the fault ended.
 
         If ``end_reason`` already holds an unplanned cause, such as a halt, that cause is kept, unless ``evidence``
-        reports that the steady state broke.
+        reports a steady-state failure.
         """
         is_harm = evidence.ending == BROKEN and self.end_reason.code is not Code.STEADY_STATE_BROKEN
         if not is_harm and self.end_reason and self.end_reason.code not in AS_PLANNED:
@@ -153,7 +153,8 @@ F = TypeVar("F", bound=RevertibleFault)
 def batches(faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
     """Batch faults by kind and scope, if their kind supports batch reverts.
 
-    Faults with the fewest failures come first, so that one that always fails does not hold up the others.
+    Faults with the fewest failed reverts come first, so that a fault whose revert always fails does not hold up the
+    others.
     """
     found: defaultdict[tuple[bool, str, str], list[F]] = defaultdict(list)
     for revertible in sorted(faults, key=lambda revertible: revertible.tries):
@@ -167,7 +168,8 @@ def batches(faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
 def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_address: bool = False) -> list[Evidence]:
     """Try once to revert these faults. Return the evidence for each in order, or an empty list if the batch failed.
 
-    A success counts only in the cluster where the fault was injected; see ``confirm_reverts`` for ``by_address``.
+    A revert counts as successful only if it reached the cluster where the fault was injected. See ``confirm_reverts``
+    for ``by_address``.
     """
     faults = [(revertible.held.fault, revertible.held.mark) for revertible in batch]
     name, together = batch[0].held.fault.kind, len(faults) > 1
@@ -201,7 +203,7 @@ def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
         return replace(result, detail=f"{result.detail}; the effect could not be checked ({type(error).__name__})")
     if not remains:
         return result
-    detail = f"the fault's effect is still present ({seen}), although the plug-in reports: {result.detail}"
+    detail = f"the plug-in reported a successful revert ({result.detail}), but the effect is still present ({seen})"
     return Evidence(holds=False, detail=detail, code=Code.EFFECT_REMAINS)
 
 

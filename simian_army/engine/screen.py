@@ -1,4 +1,4 @@
-"""Step 2 of a run, screening: drop the candidate targets that a guard denies.
+"""Step 2, screen: drop the candidate targets that a guard denies.
 
 This step runs the guards that need no information other than the target.
 """
@@ -61,7 +61,10 @@ def early_guards(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Fa
 
 
 def _screener(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Target], Verdict | None]:
-    """Return a function that gives a target's denial, or None if at least one of the monkey's faults is allowed."""
+    """Return a function that screens one target.
+
+    The function returns a denial, or None if at least one of the monkey's faults is allowed on the target.
+    """
     kinds, first_denial = entry.monkey.needs.faults, early_guards(context, entry)
     if len(kinds) == 1:
         return lambda target: first_denial(Fault(kinds[0], target))
@@ -121,7 +124,7 @@ def inapplicable(options: FaultOptions, fault: Fault) -> Verdict | None:
 
 
 def combined_denial(denials: Sequence[tuple[str, Verdict]]) -> Verdict:
-    """Combine the denials of several fault kinds, each paired with its kind's name, into one."""
+    """Combine the denials of several fault kinds into one. ``denials`` pairs each kind's name with its denial."""
     if not denials:
         return _denial("none of this monkey's faults applies to this kind of target")
     if len({(denial.guard, denial.reason) for _, denial in denials}) == 1:

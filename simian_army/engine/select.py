@@ -1,7 +1,7 @@
-"""Step 3 of a run, selection: choose faults and targets at random. The same seed and candidates give the same choice.
+"""Step 3, select: choose faults and targets at random. The same seed and candidates give the same choice.
 
-A monkey selects from all eligible targets together or, if it has a pace ("once in five days for each group"), from each
-group separately.
+A monkey normally selects from all eligible targets together. If it has a pace, such as one fault per group every five
+days, it selects from each group separately.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class Selection(Value):
 
     - ``candidates``: the targets that were found, and those among them that are currently eligible.
     - ``due``: the groups that have priority because they have gone too long without a fault.
-    - ``exposure``: the limit on targets that the monkey's current stage sets.
+    - ``exposure``: the target limit set by the monkey's current stage.
     - ``rates``: each group's average number of faults per run; None if faults are spread evenly over all targets.
     - ``announced``: if the run is limited to the workloads whose owners were notified, the names of those workloads.
     """
@@ -80,7 +80,7 @@ class Selection(Value):
 
 
 class RunRules(NamedTuple):
-    """The constraints on one run: overdue groups, the limit on targets, and how often each group gets a fault."""
+    """The constraints on one run: overdue groups, the target limit, and how often each group gets a fault."""
 
     due: Due
     exposure: Exposure
@@ -88,7 +88,7 @@ class RunRules(NamedTuple):
 
 
 def select_targets(context: SelectContext, entry: ConfiguredMonkey, run: Run, candidates: Candidates) -> Selection:
-    """Return the monkey's proposals, and how many of them this run may inject."""
+    """Return the faults that the monkey proposes, and how many of them this run may inject."""
     due = Due()
     if entry.monkey.needs.faults:
         due = context.due_after.among(entry.name, candidates.eligible, context.clock.now())
@@ -133,8 +133,8 @@ def pace_of(entry: ConfiguredMonkey, members: Sequence[Target]) -> Pace | str | 
 class SelectedFaults:
     """Iterates over the selected faults until enough of them have been allowed.
 
-    Call ``count`` with each fault's result before taking the next. Proposals are drawn only as needed, because ordering
-    ten thousand targets is slow.
+    Call ``count`` with each fault's result before requesting the next fault. Faults are generated only as needed,
+    because ordering ten thousand targets is slow.
     """
 
     def __init__(self, selection: Selection) -> None:

@@ -39,10 +39,10 @@ class Offer(Value):
 
 
 class OrderRequest(Value):
-    """A command for a game day, before it is validated against the day's state.
+    """A command for a game day, before it is validated against the game day's state.
 
-    ``seen`` is the version of the day's state (``turn``) that the sender last saw, and ``number`` is the intended step.
-    For both, 0 matches any value.
+    ``seen`` is the version of that state (``turn``) that the sender last saw, and ``number`` is the number of the step
+    that the command is meant for. In either field, 0 matches any value.
     """
 
     order: str
@@ -63,7 +63,7 @@ def offers(day: GameDayProgress) -> list[Offer]:
 def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequest) -> Order:
     """Validate a command and record it in the ledger. The game day's leader acts on it within a second.
 
-    Any command other than pause or stop is refused if the day's state has changed since the sender last saw it.
+    Any command other than pause or stop is refused if the game day's state has changed since the sender last saw it.
 
     Raises:
         Refused: nothing was recorded; the message gives the reason.

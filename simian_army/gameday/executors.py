@@ -29,7 +29,10 @@ LONGEST_WAIT = 60.0  # seconds to wait for reverts, and for the agent to inject 
 
 
 class LocalExecutor(Struct):
-    """Runs steps in this process. ``entry`` returns a step's monkey, and ``approvals`` injects approved faults."""
+    """Runs steps in this process.
+
+    ``entry`` returns the monkey for a step, and ``approvals`` is a callback that injects approved faults.
+    """
 
     engine: Engine
     fault_holder: FaultHolder

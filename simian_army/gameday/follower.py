@@ -17,8 +17,9 @@ from simian_army.results.running import Wait, current_wait
 
 
 class Follower(Struct):
-    """Follows one game day. ``day`` is its state as of the last call to ``news``, which read up to row ``_read``.
+    """Follows the events of one game day.
 
+    ``day`` is the game day's state as of the last call to ``news``, and ``_read`` is the last ledger row that was read.
     ``runs`` holds the events of each run, and ``latest`` holds the run ID of each step's most recent attempt.
     """
 

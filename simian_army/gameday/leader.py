@@ -34,13 +34,13 @@ STARTING = 120.0
 class DayOptions(Value):
     """Options for running a game day.
 
-    - ``from_step``: the first step to run. If None, resume an interrupted day if there is one, or start at step 1.
-    - ``restart``: abandon an interrupted day.
+    - ``from_step``: the first step to run. If None, resume an interrupted game day if there is one, or start at step 1.
+    - ``restart``: whether to abandon an interrupted game day.
     - ``patience``: how long to wait each time a person must respond. None if the game day is unattended, in which case
       a halt ends it.
-    - ``stopped_by``: who is recorded as having stopped the day if ``stop`` is set without a stop command. If empty, the
-      stop is attributed to a shutdown.
-    - ``on_begin``: called with the day's ID.
+    - ``stopped_by``: who is recorded as having stopped the game day if the ``stop`` event is set without a stop
+      command. If empty, the stop is attributed to a shutdown.
+    - ``on_begin``: a callback that receives the game day's ID.
     """
 
     from_step: int | None = None
@@ -77,12 +77,12 @@ class DayLeader(Value):
     ) -> Result:
         """Run a game day to completion, or resume one that a crash interrupted. May be called from any thread.
 
-        Setting ``stop`` ends the day as Ctrl-C does. The event must not be shared, because the stop command sets it.
+        Setting ``stop`` ends the game day as Ctrl-C does. Do not share this event, because the stop command sets it.
 
         Raises:
-            AlreadyLed: another process leads the day, or has taken it over.
-            SimianError: the day could not start. If ``on_begin`` was already called, the day did start, and is left as
-                if its leader had crashed.
+            AlreadyLed: another process is leading the game day, or has taken it over.
+            SimianError: the game day could not start. However, if ``on_begin`` has already been called, the game day
+                did start, and is left as if its leader had crashed.
         """
         log = self.log
         if options.from_step is not None and not 1 <= options.from_step <= len(plan.steps):
@@ -113,7 +113,7 @@ class DayLeader(Value):
         """Revert all faults of a game day whose leader process has died, and record its end.
 
         Raises:
-            AlreadyLed: the day has ended, or another process has just resumed it.
+            AlreadyLed: the game day has ended, or another process has just resumed it.
         """
         day = self.log.read(day_id)
         log, plan = replace(self.log, dry_run=day.dry_run), GameDayPlan(day.name, day.file, day.digest, ())
@@ -141,8 +141,8 @@ def _only_leader(
     """Hold the lock for this game day file, and yield the lock details to record. Each dry run has its own lock.
 
     Raises:
-        AlreadyLed: another process is leading the day.
-        UsageError: it is unknown whether another process is leading the day.
+        AlreadyLed: another process is leading the game day.
+        UsageError: it is unknown whether another process is leading the game day.
     """
     clock = log.event_factory.clock
     name = f"day-{sha256(plan.digest.encode()).hexdigest()[:16]}" + (f"-{secrets.token_hex(4)}" if log.dry_run else "")

@@ -1,7 +1,8 @@
-"""Record game day progress in the ledger, so that other processes can see it and a day can resume after a crash.
+"""Record game day progress in the ledger, so that other processes can see it and a game day can resume after a crash.
 
-Each event's key is its position in the day, and the ledger accepts a key only once. A write therefore succeeds only if
-the writer has read all earlier events: when two leaders or two commands race, the second write is rejected.
+Each event's key is its position in the game day's sequence of events, and the ledger accepts a key only once. A write
+therefore succeeds only if the writer has read all earlier events: when two leaders or two commands race, the second
+write is rejected.
 """
 
 from __future__ import annotations
@@ -73,8 +74,8 @@ class NewOrder(Exception):
 class GameDayLog(Value):
     """Reads and writes the progress of game days. A dry run never resumes a real run, or vice versa.
 
-    ``led_since`` is the row at which this process became the leader. If it is set, writes raise `AlreadyLed` once
-    another process has taken over.
+    ``led_since`` is the ledger row at which this process became the leader. If ``led_since`` is set, writes raise
+    `AlreadyLed` once another process has taken over.
     """
 
     ledger: Ledger
@@ -132,7 +133,7 @@ class GameDayLog(Value):
         """Record that a game day starts at step ``first``. Other processes use ``lock`` to check on its leader.
 
         Raises:
-            AlreadyLed: another process has just started the day.
+            AlreadyLed: another process has just started the game day.
             AlreadyThere: the plan's key is already in use.
         """
         now, earlier = self.event_factory.clock.now(), [] if self.dry_run or plan.key else self.days_of(plan)
@@ -233,9 +234,9 @@ class GameDayLog(Value):
         self._write(day, DayEndData(what=DAY_ENDED, result=result, why=why))
 
     def decide(self, day_id: str, event_for: Callable[[GameDayProgress], GameDayData]) -> GameDayProgress:
-        """Write the event that ``event_for`` returns for the day's current state, and return the updated day.
+        """Write the event that ``event_for`` builds from a game day's current state, and return the updated state.
 
-        If another event is written first, ``event_for`` is called again. If it raises an error, nothing is written.
+        If another event is written first, ``event_for`` is called again. If ``event_for`` raises, nothing is written.
         """
         while True:
             events = list(self.ledger.query(run=day_id, phase=Phase.GAMEDAY))

@@ -1,4 +1,4 @@
-"""Measure the steady state of a game day or of one step, in the process that leads the day.
+"""Measure the steady state of a game day or of one step, in the process that leads the game day.
 
 As a result, an agent that executes the steps does not need to know the probes, and never receives their secrets.
 """
@@ -34,7 +34,7 @@ class SteadyStateMonitor(Struct):
     def begin(self) -> str:
         """Measure the baseline before the first fault, and start monitoring if the baseline is healthy.
 
-        Return the reason not to inject, or an empty string if the steady state holds.
+        Return the reason why no fault should be injected, or an empty string if the steady state holds.
         """
         problem = self.record.add_baseline().text
         self.write(*self.record.events(now=True))

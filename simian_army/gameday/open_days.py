@@ -24,10 +24,10 @@ class OpenDay(Value):
     """An unfinished game day. ``day.wait`` is why it is waiting, and ``day.leader`` is the process that runs it.
 
     - ``is_running``: whether the leader is still running, or None if that cannot be determined from this machine.
-    - ``last_heard``: the time of its last event.
+    - ``last_heard``: the time of the game day's last event.
     - ``step``: the running step, or the next step if none is running.
     - ``since``: when the running step started, or when the previous step ended.
-    - ``pause_until``: when the pause before that step ends. None while the step is running or waiting for a person.
+    - ``pause_until``: when the pause before ``step`` ends. None while the step is running or waiting for a person.
     """
 
     day: GameDayProgress
@@ -70,7 +70,10 @@ def open_days(ledger: Ledger, now: datetime, locks: DayLocks) -> Iterator[OpenDa
 
 
 def how_to_go_on(day: GameDayProgress) -> str:
-    """Return the command that continues a waiting game day. It names the step, so it cannot start a later step."""
+    """Return the command that continues a waiting game day.
+
+    The command includes the step number, so it cannot start a later step by mistake.
+    """
     return simian("day continue {} --step {}", day.id, str(day.next_step))
 
 

@@ -41,7 +41,7 @@ FOR_TIME, FOR_PERSON, FOR_RESUME = "pause", "person", "halt"
 class Waiting(Value):
     """Why a game day is waiting before its next step. ``why`` is a message, such as ``halted by ann: incident 7``.
 
-    ``until`` is when a pause ends. For any other kind of wait, it is the deadline at which the game day ends.
+    For a pause, ``until`` is when the pause ends. For any other wait, it is the deadline after which the game day ends.
     """
 
     what: str
@@ -86,7 +86,7 @@ class StepProgress(Struct):
 
     @property
     def run(self) -> str:
-        """The id of the step's latest run; empty if it has not started one."""
+        """The ID of the step's latest run; empty if it has not started one."""
         return self.runs[-1] if self.runs else ""
 
     @property
@@ -101,17 +101,18 @@ class StepProgress(Struct):
 
 
 class GameDayProgress(Struct):
-    """The progress of one game day. ``steps`` are keyed by number, from 1. ``result`` is empty until the day ends.
+    """The progress of one game day. ``steps`` are keyed by number, from 1. ``result`` is empty until the game day ends.
 
-    - ``planned``: its steps, as they were when it started or was last resumed.
-    - ``by``: who started the day. ``first``: the step at which it started. ``leader``: its current or last leader.
+    - ``planned``: the steps as they were defined when the game day started or was last resumed.
+    - ``by``: who started the game day. ``first``: the step at which it started. ``leader``: its current or last leader.
     - ``key``: the key of its `GameDayPlan`.
     - ``lock``: the name of the leader's lock. ``is_lock_shared``: the lock is visible to other machines.
     - ``current``: the step that started last. ``wait``: why the next one has not started.
-    - ``held_because``: why the next step waits for a command, although the plan does not require one.
+    - ``held_because``: why the next step is waiting for a command even though the plan does not require one.
     - ``is_released``: the command that the next step was waiting for has been given.
     - ``turn``: the ledger row of the last state change that affects commands. It is used to detect stale commands.
-    - ``led_since``, ``released_at``: the rows where the leader took over, and where a person last let the day proceed.
+    - ``led_since``: the ledger row at which the leader took over.
+    - ``released_at``: the ledger row at which a person last allowed the game day to proceed.
     """
 
     id: str
@@ -210,7 +211,7 @@ def order_text(order: Order) -> str:
     """Describe a command and who sent it."""
     texts = {
         PAUSE: f"paused the game day before step {order.number}",
-        GO_ON: f"continued the game day with step {order.number}",
+        GO_ON: f"continued the game day at step {order.number}",
         SKIP: f"skipped step {order.number}",
         REPEAT: f"repeated step {order.number}",
     }
@@ -295,7 +296,10 @@ def _end_step(day: GameDayProgress, event: AuditEvent) -> None:
 
 
 def _keep_pass(day: GameDayProgress, number: int) -> bool:
-    """Restore a step's earlier passing attempt, because a rerun without a result does not invalidate it."""
+    """Restore a step's earlier passing attempt, and return True if one was restored.
+
+    A rerun that ends without a result does not invalidate an earlier pass.
+    """
     step = day.step(number)
     passed = next((each for each in reversed(step.other_tries) if each.state == DONE), None)
     if passed is None or step.state == DONE:

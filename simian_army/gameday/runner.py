@@ -1,4 +1,4 @@
-"""Run a game day's steps in order, until one has an unexpected result or the day is stopped."""
+"""Run a game day's steps in order, until one has an unexpected result or the game day is stopped."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ class GameDayRunner(Struct):
 
         Raises:
             LedgerError: progress cannot be recorded.
-            AgentGone: the agent has stopped. Rerunning the same command resumes the day.
-            AlreadyLed: another process has taken over the day.
+            AgentGone: the agent has stopped. Rerunning the same command resumes the game day.
+            AlreadyLed: another process has taken over the game day.
         """
         steps = self.steps
         try:
@@ -92,7 +92,7 @@ class GameDayRunner(Struct):
         return steps.wait_for_end(number) if is_alone else None
 
     def _break_off(self, result: str, why: str) -> Ending:
-        """Revert everything after a problem. Return that problem, or a worse one found while reverting."""
+        """Revert all faults after a problem. Return that problem, or a worse one that was found while reverting."""
         steps = self.steps
         for number in steps.running:
             steps.log.end_step(steps.day, number, STOPPED, "the game day ended before this step finished")
@@ -141,7 +141,8 @@ def _interventions(day: GameDayProgress) -> list[str]:
         repeaters, skippers = (day.who_ordered(order, number) for order in (REPEAT, SKIP))
         if repeaters:
             has_result = sum(each.state == DONE for each in step.tries) > 1
-            found.append(f"{', '.join(repeaters)} repeated step {number}{'' if has_result else ', without a result'}")
+            caveat = "" if has_result else ", but the rerun has no result"
+            found.append(f"{', '.join(repeaters)} repeated step {number}{caveat}")
         if skippers and step.state == SKIPPED:
             found.append(f"{skippers[-1]} skipped step {number}")
     return found

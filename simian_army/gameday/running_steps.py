@@ -80,11 +80,11 @@ class RunningSteps(Struct):
     """Starts, follows and reverts a game day's steps. Methods return an `Ending` if the game day cannot continue.
 
     - ``day`` and ``halts`` are as of the last ``refresh``, which read the ledger up to row ``_read``.
-    - ``is_attended``: a person can decide what to do after a halt, so a halt does not end the day.
-    - ``stopped_by``: who is recorded as having stopped the day if ``stop`` is set without a stop command, such as the
-      user at a terminal. If empty, the stop is attributed to a shutdown.
-    - ``running``: the steps that have started and not ended; several if they overlap.
-    - ``monitors``: the active steady-state monitors. ``broken``: why a steady state broke.
+    - ``is_attended``: a person can decide what to do after a halt, so a halt does not end the game day.
+    - ``stopped_by``: who is recorded as having stopped the game day (for example, the user at a terminal) if the
+      ``stop`` event is set without a stop command. If empty, the stop is attributed to a shutdown.
+    - ``running``: the steps that have started and not ended. There are several if steps overlap.
+    - ``monitors``: the active steady-state monitors. ``broken``: why a steady state was violated.
     """
 
     plan: GameDayPlan
@@ -106,7 +106,7 @@ class RunningSteps(Struct):
         """Read new commands, halts and agent runs from the ledger.
 
         Raises:
-            AlreadyLed: another process has taken over the day.
+            AlreadyLed: another process has taken over the game day.
             LedgerError: the ledger cannot be read.
         """
         last_row = self.log.ledger.last_seq()
@@ -149,14 +149,17 @@ class RunningSteps(Struct):
         return self._end(number, *problem) if problem else None
 
     def resume(self, number: int) -> Ending | None:
-        """Resume a step that an earlier process started. If its faults were cut short, restart the step."""
+        """Resume a step that an earlier process started.
+
+        Restart the step if its faults were cut short, or if it is monitored by steady-state probes.
+        """
         progress = self.day.step(number)
         has_steady_state = DAY in self.monitors or self.steady_states(self.day.id, number) is not None
         if progress.started is None:
             return self.start(number)
         # A step with a steady state must restart, because no probes ran during the interruption.
         if self.day.skipped_by(number) or not (self.record(progress).cut_short or has_steady_state):
-            self.log.note(self.day, f"step {number} was started before the interruption: waiting for it to finish")
+            self.log.note(self.day, f"waiting for step {number}, which started before the interruption, to finish")
             self.running.append(number)
             return None
         if left := self.revert("the step is restarting", progress):
@@ -203,7 +206,7 @@ class RunningSteps(Struct):
     def revert(self, why: str, only: StepProgress | None = None, state: str = "") -> list[str]:
         """Revert the faults of one step, or of all steps. Return the runs whose faults are still active.
 
-        ``state`` is the day's final state, if the day is ending.
+        ``state`` is the game day's final state, if the game day is ending.
         """
         steps = [only] if only else self.log.read(self.day.id).steps.values()
         runs = [run for step in steps for run in step.runs]
@@ -222,7 +225,7 @@ class RunningSteps(Struct):
         return record
 
     def day_requests(self) -> list[RequestTotals]:
-        """Return the request totals from measuring the steady states that the game day's file defines."""
+        """Return the request totals recorded for the steady states that the game day's file defines."""
         return read_record(self.log.ledger.query(run=self.day.id, phase=Phase.CONCLUDED)).requests
 
     def evidence(self) -> str:
@@ -231,7 +234,7 @@ class RunningSteps(Struct):
         return evidence_text([*self.day_requests(), *of_monkeys])
 
     def begin_steady_state(self, number: int) -> Ending | None:
-        """Start measuring the steady state of a step or of the day. Return any problem that prevents injection."""
+        """Start measuring the steady state of a step or of the game day. Return any problem that prevents injection."""
         monitor = None if self.day.dry_run else self.steady_states(self.day.id, number)
         if monitor is None:
             return None
@@ -271,11 +274,11 @@ class RunningSteps(Struct):
                 self.log.record_bad_outcome(run, fault.target, f"the steady state was broken: {self.broken}")
 
     def _runs_of(self, number: int) -> frozenset[str]:
-        """Return the run ids of a step, or of the whole game day."""
+        """Return the run IDs of a step, or of the whole game day."""
         return frozenset(run for each, step in self.day.steps.items() if number in (DAY, each) for run in step.runs)
 
     def _have_faults_changed(self) -> bool:
-        """Return whether a fault of this day was injected or reverted since the last refresh."""
+        """Return whether any of this game day's faults was injected or reverted since the last refresh."""
         runs, phases = self._runs_of(DAY), (Phase.INJECTED, Phase.REVERTED)
         return any(
             event.run in runs for each in phases for event in self.log.ledger.query(phase=each, after=self._read)
@@ -286,7 +289,7 @@ class RunningSteps(Struct):
             monitor.record.speed_up()
 
     def _inject(self, number: int) -> None:
-        """Inject a step's faults. This can take minutes, so reverts are carried out concurrently."""
+        """Inject a step's faults. Injection can take minutes, so any reverts that become necessary run meanwhile."""
         self._speed_up()  # the ledger shows an injection only after it has taken effect
         injecting = in_background(partial(self.executor.run_step, self.plan.steps[number - 1], self.day, number))
         ended = set[str]()
@@ -301,7 +304,7 @@ class RunningSteps(Struct):
         injecting.result()
 
     def _runs_to_end(self, number: int) -> tuple[set[str], Reason]:
-        """Return the runs to revert while a step is still being injected, and the reason."""
+        """Return the runs to revert while a step's faults are still being injected, and the reason for the revert."""
         day = self.day
         if problem := self._interruption(number):
             return {run for each in (*self.running, number) for run in day.step(each).runs}, self._revert_reason(
@@ -327,7 +330,10 @@ class RunningSteps(Struct):
         return self.stopped(f"during step {number}") if self.stop.is_set() else self.steady_state_problem()
 
     def _drop_steady_state(self, number: int) -> Ending | None:
-        """Stop measuring the steady state of a step that ended without a result. Return only a violation, if any."""
+        """Stop measuring the steady state of a step that ended without a result.
+
+        Return a problem only if a steady state was violated.
+        """
         problem = self.end_steady_state(number)
         return problem if self.broken else None
 
@@ -370,4 +376,4 @@ def _by_game_day(why: str) -> Reason:
 
 def not_reverted(runs: list[str]) -> str:
     """Return a message saying that these runs still have active faults, with the command to revert them."""
-    return f"not reverted yet: run {', '.join(runs)}; use `{simian('revert --all')}` to revert it"
+    return f"faults from run {', '.join(runs)} are still active; revert them with `{simian('revert --all')}`"

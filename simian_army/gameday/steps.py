@@ -75,7 +75,8 @@ def step_of(data: Mapping[str, Any]) -> Step:
 class GameDayPlan(Value):
     """A complete game day. ``digest`` is the SHA-256 of its file.
 
-    A plan without a file has a ``key``, which the ledger accepts only once. ``file`` is then the plan's display name.
+    A plan that does not come from a file has a ``key``, which the ledger accepts only once. For such a plan, ``file``
+    is a display name.
     """
 
     name: str

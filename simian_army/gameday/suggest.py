@@ -96,7 +96,7 @@ def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldo
         reason = next((f": {reason}" for reason in left_out.values()), "")
         why = simian("why {}", f"{workload.scope}/{workload.name}")
         advice = f"; `{why}` shows what to change" if workload.platform == KUBERNETES else ""
-        raise Refused(f"guards would deny every fault on {workload}{reason}{advice}")
+        raise Refused(f"the guards would deny every fault on {workload}{reason}{advice}")
     order = [suggested.step.fault for suggested in possible]
     steps.sort(key=lambda suggested: order.index(suggested.step.fault))
     paused, note = _with_pauses(steps, cooldown)
@@ -122,7 +122,7 @@ def _find_subject(monkeys: Monkeys, context: EngineContext, name: str) -> _Subje
                 return read(context, monkeys.platforms[platform], name)
             except UsageError as error:
                 problems.append(str(error))
-    neither = "game days can be suggested only for Kubernetes and AWS, and neither is configured under platforms"
+    neither = "game days can be suggested only for Kubernetes and AWS, and neither is configured under `platforms`"
     raise UsageError(". On AWS, ".join(problems) or neither)
 
 
@@ -187,7 +187,10 @@ def _read_surroundings(platform: Platform, workload: Target) -> WorkloadContext:
 
 
 class _Answers(Value):
-    """The `simian why` result for each step. If a step's monkey has a steady state, that monkey runs the step."""
+    """The `simian why` result for each step, keyed by fault kind.
+
+    ``monkeys`` holds the results for configured monkeys that have steady-state probes and could run a step.
+    """
 
     answers: Mapping[str, MonkeyAnswer]
     monkeys: Mapping[str, MonkeyAnswer]
@@ -218,7 +221,9 @@ class _Answers(Value):
         if temporary is None:
             return ""
         fix = temporary.fix
-        advice = f"; `{fix.value}`" if fix and fix.change == "command" else f"; {fix.text}" if fix and fix.text else ""
+        advice = f"; {fix.text}" if fix and fix.text else ""
+        if fix and fix.change == "command":
+            advice = f"; run `{fix.value}`"
         return f"This step cannot run at the moment: {temporary.reason}{advice}."
 
 
@@ -231,7 +236,7 @@ def _entry(monkeys: Monkeys, step: Step, scope: str) -> ConfiguredMonkey:
 def _choose(possible: Sequence[SuggestedStep], answers: _Answers) -> tuple[list[SuggestedStep], dict[str, str]]:
     """Choose the steps that the guards allow, and those that would demonstrate a guard's protection.
 
-    Also return the reason for each fault that is omitted because another guard denies it.
+    Faults that any other guard denies are omitted. Also return the reason for each omission.
     """
     steps: list[SuggestedStep] = []
     others: list[SuggestedStep] = []
@@ -283,8 +288,8 @@ def _with_pauses(steps: Sequence[SuggestedStep], cooldown: object) -> tuple[list
         ], ""
     first = next((each for each in steps if each.step.expect == INJECTED), None)
     note = (
-        "safety.budget.cooldown allows only the first fault, so the later steps accept a denial (expect: any). "
-        "To run them all, set the cooldown to 0s and remove the expect lines. "
+        "`safety.budget.cooldown` allows only the first fault, so the later steps accept a denial (`expect: any`). "
+        "To run them all, set the cooldown to 0s and remove the `expect` lines. "
     )
     return [
         replace(each, step=replace(each.step, expect=ANY)) if each.step.expect == INJECTED and each != first else each

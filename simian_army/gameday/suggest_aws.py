@@ -24,7 +24,7 @@ FIS_NEEDS = timedelta(minutes=1)
 
 
 def find_called(platform: Platform, name: str) -> list[Target]:
-    """Return one target of each kind whose own name or group name matches ``name``.
+    """Return the targets whose own name or group name matches ``name``, at most one of each kind.
 
     Raises:
         UsageError: no target has the name, or the name is ambiguous.
@@ -56,7 +56,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
     named = str(target)
     if target.kind == "task":
         step = Step("A task stops", fault="task-stop", target=_any_member(target))
-        yield step, "Every deployment stops tasks, and so does AWS when it retires the underlying infrastructure."
+        yield step, "Tasks are stopped in every deployment, and when AWS retires the underlying infrastructure."
     elif target.kind == "instance" and "/AutoScalingGroup/" in target.group:
         step = Step("An instance is lost", fault="instance-terminate", target=_any_member(target))
         yield (
@@ -68,7 +68,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         yield (
             step,
             (
-                "No Auto Scaling Group would replace this instance. It should work again after a restart, without "
+                "No Auto Scaling Group would replace this instance, so it should recover from a restart without "
                 "manual intervention."
             ),
         )
@@ -84,7 +84,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
 
 
 def _any_member(target: Target) -> str:
-    """Return the name of the target's group rather than of the target, which may be replaced before the game day."""
+    """Return the name of the target's group, if it has one, as the target may be replaced before the game day."""
     return group_names(target)[1] if target.group else str(target)
 
 

@@ -61,11 +61,11 @@ class SuggestedStep(Value):
 
 
 def find_readable(platform: Platform, selector: Selector) -> Sequence[Target]:
-    """Return the targets that match the selector. If they cannot be read, log a warning and return nothing."""
+    """Return the targets that match the selector. If they cannot be read, log a warning and return no targets."""
     try:
         return platform.find(selector)
     except PlatformError as error:
-        warn("cannot read these targets, so no steps are suggested for them", about=selector.kind, why=str(error))
+        warn("cannot read this kind of target, so no steps are suggested for it", about=selector.kind, why=str(error))
         return ()
 
 
@@ -108,7 +108,7 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
         (
             config,
             _held("A setting is empty", "config-fault", f"configmap {scope}/{config}", key=key),
-            f"The workload uses the ConfigMap {config}. It should tolerate an invalid value or raise an alert.",
+            f"The workload uses the ConfigMap {config}, and should either tolerate an invalid value or raise an alert.",
         ),
         (
             about.node,
@@ -149,7 +149,7 @@ class Suggestion(Value):
     """A suggested game day for one workload.
 
     - ``within``: how long the workload may take to recover.
-    - ``left_out``: the reason why guards would deny each omitted fault, by fault kind.
+    - ``left_out``: for each omitted fault kind, the reason why the guards would deny it.
     - ``note``: a comment for the top of the file; may be empty.
     """
 
@@ -185,10 +185,10 @@ def write_suggestion(suggestion: Suggestion) -> str:
 def _steady_state(suggestion: Suggestion) -> list[str]:
     about = suggestion.workload
     if about.platform == "aws":
-        advice = "Without a steady state, this game day shows only that AWS recovered. To also check your clients:"
+        advice = "Without a steady state, this game day checks only recovery in AWS. To check your clients too, add:"
         return [*_comment(advice), "# steady_state: [{http: YOUR-HEALTH-PAGE, recovers_within: 2m}]"]
     probe = f"{{workload: {about.scope}/{about.name}, within: {_duration(suggestion.within)}}}"
-    return ["steady_state:", f"  - {probe}  # must recover within this time after each fault"]
+    return ["steady_state:", f"  - {probe}  # the workload must recover within this time after each fault"]
 
 
 def _step(step: Step) -> Iterator[str]:

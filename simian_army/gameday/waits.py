@@ -27,7 +27,7 @@ class Waiter(Struct):
     patience: timedelta
 
     def wait(self) -> Ending | None:
-        """Block until the next step may start or no steps remain. Return an `Ending` if the day cannot continue."""
+        """Block until the next step may start or none remain. Return an `Ending` if the game day cannot continue."""
         steps, clock = self.steps, self.steps.clock
         waited, until, deadline = None, clock.now(), 0.0
         while not (problem := self._end_halted()) and (reason := self._reason()):
@@ -48,9 +48,10 @@ class Waiter(Struct):
         return problem or self._lifted_halt()
 
     def _halt(self) -> Halt | None:
-        """Return the halt that blocks this game day, if the day is attended or is being held for a command.
+        """Return the halt that blocks this game day, if any.
 
-        Even after a halt is lifted, it blocks the game day until a user sends the continue command.
+        Halts are checked here only if the game day is attended, or is paused until a user sends a command. A halt that
+        has been lifted still blocks the game day until a user sends the continue command.
         """
         steps, day = self.steps, self.steps.day
         if day.dry_run or not (steps.is_attended or day.held_because):
@@ -114,7 +115,7 @@ class Waiter(Struct):
     def _lifted_halt(self) -> Ending | None:
         """End an unattended game day if the fleet was halted and resumed during the wait.
 
-        A halt that is still active is left to the guards.
+        A halt that is still active is ignored here, because the guards enforce it.
         """
         steps, day = self.steps, self.steps.day
         halt = steps.halts.since(max(day.led_since, day.released_at))

@@ -49,14 +49,15 @@ class Baseline(Value):
 def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules, needed: int = FEWEST) -> Baseline:
     """Return a metric's baseline from samples before the fault, and any reason why the metric cannot be compared.
 
-    The planned duration must allow at least ``needed`` independent samples.
+    The planned duration must be long enough for at least ``needed`` independent samples.
     """
     differences = [difference(metric, a, u) for a, u in zip(affected, unaffected, strict=False)]
     present = [value for value in differences if value is not None]
     if len(differences) < FEWEST_BEFORE:
-        return Baseline(problem=f"only {len(differences)} samples before the fault, but {FEWEST_BEFORE} are required")
+        problem = f"only {len(differences)} samples were taken before the fault, but {FEWEST_BEFORE} are required"
+        return Baseline(problem=problem)
     if not present or len(present) < rules.coverage * len(differences):
-        problem = f"{describe_gaps(affected, unaffected, len(present))} before the fault"
+        problem = f"before the fault: {describe_gaps(affected, unaffected, len(present))}"
         return Baseline(problem=problem, is_missing=True)
     length = independent_length(differences)
     others = [value for value in unaffected if value is not None and is_number(value)]
@@ -65,7 +66,7 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
     usual_length = independent_length([difference(metric, value, usual) for value in unaffected])
     problem = ""
     if rules.planned // length < needed:
-        problem = f"changes too slowly to judge in {rules.planned} samples: plan at least {needed * length} samples"
+        problem = f"changes too slowly to be judged in {rules.planned} samples; plan at least {needed * length}"
     elif abs(typical) > (allowed := margin(metric) / 2):
         means = [difference(metric, a, u) for a, u in paired_means(affected, unaffected, length)]
         found = interval([value for value in means if value is not None], 0, error=CHANCE)

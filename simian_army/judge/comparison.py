@@ -37,7 +37,7 @@ class ComparisonSettings(Value):
     - ``metrics``: one for each query of the metrics source. ``every``: seconds between samples.
     - ``control``: the names of the unaffected members; if empty, the rest of the group is used.
     - ``undecided``: the names of metrics without an explicit role. If such a metric's query returns several series,
-      they count towards the score, but none of them can fail the comparison on its own.
+      each series counts towards the score, but none can cause the comparison to fail on its own.
     - ``recovery_limit``: seconds allowed for the members to return to their baseline.
     """
 
@@ -77,7 +77,7 @@ class ComparisonSettings(Value):
 class RunComparison(Struct):
     """Compares affected and unaffected members for one run: before, during and after its faults.
 
-    - ``affected``: the names of the members that each fault affects, by target id. ``group``: all members, by name.
+    - ``affected``: the names of the members that each fault affects, by target ID. ``group``: all members, by name.
     - ``until``: when the fault ended, as Unix time. ``resumed``: the start of the first sample after the fault.
     - ``fine``, ``detail`` and ``score`` hold the latest result.
     """
@@ -104,14 +104,15 @@ class RunComparison(Struct):
     def add_sample(self, stage: Stage, targets: Sequence[Target]) -> Answer:
         """Process the samples since the last call, and return whether the fault may continue.
 
-        After the fault, return whether the members are back at their baseline, allowing a grace period.
+        After the fault, return whether the members are back at their baseline, and their grace period for recovery.
         """
         now = self.comparison.clock.now().timestamp()
         grace = None
         with self._lock:
             groups = self._groups(targets)
             if not groups[1].names:
-                self.fine, self.detail = None, "the fault affects the whole group: set a control group in judge.control"
+                self.fine = None
+                self.detail = "the fault affects the whole group: set a control group in `judge.control`"
             elif stage == "before":
                 self._check_before(groups, now)
             elif stage == "during":
@@ -201,7 +202,10 @@ class RunComparison(Struct):
         self.detail = self.reader.problem or self.detail
 
     def _grace(self) -> float | None:
-        """Return the seconds that the members have to recover after the fault, or None to stop waiting."""
+        """Return the grace period, in seconds, within which the members must recover after the fault.
+
+        Return None if there has been no data for a while, so that the run does not keep waiting for a recovery.
+        """
         if self.recovery and self.recovery.is_silent:
             return None
         needed = (self.judge.samples_to_recover() + 2) * self.comparison.every
@@ -212,7 +216,7 @@ class RunComparison(Struct):
         return self.recovery is not None and self.recovery.samples is not None
 
     def _recovery_seconds(self) -> float | None:
-        """Return the seconds that the members took to recover, or None if they did not."""
+        """Return how many seconds the members took to recover, or None if they did not recover."""
         if self.recovery is None or not self.recovery.samples or self.resumed is None:
             return None
         return round(self.resumed + self.recovery.samples * self.comparison.every - self.until, 1)
@@ -226,7 +230,7 @@ class RunComparison(Struct):
         return self.recovery.reason if self.recovery else "no samples after the fault"
 
     def _with_recovery(self, judgement: Judgement) -> Judgement:
-        """Add the recovery result to the judgement. A failed or unverified recovery makes the verdict worse."""
+        """Add the recovery result to the judgement. A failed or unverified recovery downgrades the verdict."""
         if self.until == math.inf:
             return judgement
         text = self._recovery_text()

@@ -56,9 +56,9 @@ class MetricConclusion(Value):
 def conclude_metric(
     metric: Metric, affected: Series, unaffected: Series, rules: Rules, length: int | None
 ) -> MetricConclusion:
-    """Judge a metric on all its samples. Every ``length`` samples are averaged into one.
+    """Judge a metric on all its samples, averaged in blocks of ``length`` samples.
 
-    If ``length`` is None, it is estimated.
+    If ``length`` is None, the block length is estimated.
     """
     differences = [difference(metric, a, u) for a, u in zip(affected, unaffected, strict=True)]
     present = sum(value is not None for value in differences)
@@ -71,8 +71,8 @@ def conclude_metric(
     pairs = _pairs(metric, affected, unaffected, length)
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
-        alike = f", because consecutive samples are correlated and every {length} count as one" if length > 1 else ""
-        reason = f"too few samples: {len(differences)} of the {FEWEST * length} required{alike}"
+        alike = f", because consecutive samples are correlated and are averaged in blocks of {length}"
+        reason = f"too few samples: {len(differences)} of the {FEWEST * length} required{alike if length > 1 else ''}"
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)
     if result.status != "harmed":
@@ -85,12 +85,12 @@ def conclude_metric(
 def _describe_idle(metric: Metric, affected: Series, unaffected: Series, present: int) -> str:
     """Return why a decrease in the metric cannot be detected, or an empty string.
 
-    This applies if lower values are worse, and the metric is almost always 0 for affected and unaffected members.
+    A decrease cannot be detected if lower values are worse and the metric is almost always 0 in both groups.
     """
     busy = sum(bool(a or u) for a, u in zip(affected, unaffected, strict=True) if is_number(a) and is_number(u))
     if metric.worse == "higher" or metric.absolute is not None or busy >= min(FEWEST, present):
         return ""
-    return f"0 in both groups in {present - busy} of {present} samples, so a decrease cannot be detected"
+    return f"both groups report 0 in {present - busy} of {present} samples, so a decrease cannot be detected"
 
 
 def _describe_end(affected: Series, unaffected: Series) -> str:
@@ -114,7 +114,10 @@ def _differences(metric: Metric, pairs: Pairs) -> list[float]:
 
 
 def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[MetricResult, str]:
-    """Test the paired samples against the threshold. Return the result, and a description if it is inconclusive."""
+    """Test the paired samples against the threshold.
+
+    Return the result and, if the confidence interval is too wide, a description of the estimated difference.
+    """
     limit, differences = margin(metric), _differences(metric, pairs)
     found = interval(differences, limit)
     if found is None:
@@ -127,8 +130,8 @@ def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[Metric
         status = "harmed" if chance <= SURE else "ok" if chance > DOUBTFUL and status == "ok" else "inconclusive"
         worse = sum(value > limit for value in busy)
         reason = (
-            f"0 in both groups in {len(pairs) - len(busy)} of {len(pairs)} samples; "
-            f"worse in {worse} of the other samples"
+            f"both groups report 0 in {len(pairs) - len(busy)} of {len(pairs)} samples; "
+            f"affected members are worse in {worse} of the remaining samples"
         )
     elif status == "inconclusive":
         reason, estimate = f"confidence interval too wide: {reason}", reason
@@ -140,7 +143,7 @@ def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[Metric
 
 
 def _busy(differences: Sequence[float], pairs: Pairs) -> list[float]:
-    """Return the differences of the samples in which the affected or the unaffected value is not 0."""
+    """Return the differences only for those samples in which at least one group's value is not 0."""
     return [value for value, (a, u) in zip(differences, pairs, strict=True) if a or u]
 
 

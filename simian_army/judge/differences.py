@@ -123,12 +123,15 @@ def describe_change(metric: Metric, change: float, detail: str, allowed: float |
 
 
 def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
-    """Explain why a percentage cannot be used, if the unaffected members' value is too often 0; empty otherwise."""
+    """Explain that a percentage cannot be used if the unaffected members are at 0 too often; empty otherwise."""
     count = sum(bool(a) and u == 0 for a, u in zip(affected, unaffected, strict=False))
     if metric.absolute is not None or count * 4 <= len(affected):
         return ""
     samples = f"{count} of {len(affected)} samples"
-    return f"above 0 in {samples} where unaffected members report 0; a percentage of 0 is undefined, so {AMOUNT}"
+    return (
+        f"in {samples}, affected members report a nonzero value while the others report 0; "
+        f"a percentage change from 0 is undefined, so {AMOUNT}"
+    )
 
 
 def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
@@ -136,7 +139,7 @@ def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
     measured = sum(is_number(a) and is_number(u) for a, u in zip(affected, unaffected, strict=False))
     if measured > present:
         samples = f"{measured - present} of {len(affected)} samples"
-        return f"negative in {samples}; a percentage of a negative value is meaningless, so {AMOUNT}"
+        return f"values are negative in {samples}; a percentage of a negative value is meaningless, so {AMOUNT}"
     if present:
         return f"data in only {present} of {len(affected)} samples"
     without = [

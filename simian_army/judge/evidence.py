@@ -1,9 +1,9 @@
 """Sequential evidence of harm, which stays valid when it is checked after every sample.
 
-Repeating an ordinary test after each sample inflates its false-positive rate. An E-value avoids that: if affected
-members are worse by the margin with probability at most 1/2, the chance that the E-value ever reaches 20 is at most
-1 in 20, however often it is checked (Ville's inequality). Each sample is treated as a bet on a coin toss: whether it
-exceeds the margin.
+Repeating an ordinary test after each sample inflates its false-positive rate. An E-value avoids that. Each sample is
+treated as a bet on a coin toss: does the difference between the groups exceed the margin or not? If it does so with a
+probability of at most 1/2, the chance that the E-value ever reaches 20 is at most 1 in 20, however often the E-value is
+checked (Ville's inequality).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Compare affected with unaffected members, sample by sample.
 
-Each step takes one value per metric for the affected members and one for the others, in the order of the metrics. Both
-are measured at the same time, so common factors such as load cancel out. None or NaN means no data::
+Each sample has two values per metric, in the order of the metrics: one for the affected members and one for the others.
+Both groups are measured at the same time, so common factors such as load cancel out. None or NaN means no data::
 
     judge = Judge([Metric("latency", role="guard"), Metric("errors", absolute=0.005)])
     if not judge.check_before(affected_before, unaffected_before):   # one series per metric
@@ -138,7 +138,10 @@ class Judge:
         return max(len(self._recoveries or self._deciding), 1) / self.rules.false_stops
 
     def evidence(self) -> list[float]:
-        """Return each metric's E-value so far. The fault is stopped if a value reaches ``threshold``."""
+        """Return each metric's E-value so far.
+
+        The fault is stopped if the E-value of a metric that can fail the comparison on its own reaches ``threshold``.
+        """
         return [track.evidence for track in self._tracks]
 
     def conclude(self) -> Judgement:
@@ -272,7 +275,7 @@ def _importance(pair: tuple[Metric, MetricResult]) -> tuple[bool, bool, float]:
 
 
 def _name_worse(worse: Counted, so: str = " regressed") -> str:
-    """Describe the first metric's regression, and count the others."""
+    """Describe the first metric's regression, and mention any other metrics that regressed."""
     first, *others = (result for _, result in worse)
     more = f"; {len(others)} other metrics also regressed" if others else ""
     if len(others) == 1:

@@ -43,7 +43,10 @@ class Options(Value):
 
 
 class Classification(Value):
-    """Kayenta's classification of a metric. ``critical`` makes the score 0. ``effect`` is NaN if a mean is 0."""
+    """Kayenta's classification of a metric.
+
+    If ``critical`` is True, the overall score is 0. ``effect`` is NaN if either mean is 0.
+    """
 
     label: Label
     critical: bool = False

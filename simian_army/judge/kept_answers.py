@@ -30,11 +30,11 @@ class KeptAnswers(Value):
     clock: Clock
 
     def add(self, compared: Compared, rules: Rules, began: float, namespace: str = "") -> Compared:
-        """Store a conclusive result, and return it with the cumulative regressions since the baseline included.
+        """Store a conclusive result, and return it updated with the cumulative regressions since the baseline.
 
         ``began`` is the Unix time at which the new release started.
 
-        If the history cannot be used, a ``pass`` becomes ``inconclusive``: the cumulative regression is unknown.
+        If the history cannot be used, a ``pass`` becomes ``inconclusive``, because the total regression is unknown.
         """
         judgement, releases, now = compared.judgement, compared.measured.releases, self.clock.now()
         if judgement.verdict == "inconclusive":

@@ -33,7 +33,7 @@ class Metric(Value):
       This role is unrelated to the safety guards. A ``scored`` metric counts towards the score, and an ``info`` metric
       is only reported.
     - ``worse``: the direction of a regression.
-    - ``ratio``: the relative threshold: 1.1 allows 10 %.
+    - ``ratio``: the relative threshold; for example, 1.1 allows a 10 % increase.
     - ``absolute``: a threshold in the metric's own unit, which replaces ``ratio``. Metrics that are often 0, such as an
       error rate, need one, because a percentage of 0 is undefined.
     - ``fatal``: if the metric is clearly this many times worse, the comparison fails regardless of the other metrics.
@@ -61,12 +61,14 @@ class Metric(Value):
 
     def __post_init__(self) -> None:
         if not 1 < self.ratio < math.inf:
-            raise ValueError(f"metric {self.name}: ratio is {self.ratio}, but must be above 1 (1.1 allows 10 % more)")
+            raise ValueError(
+                f"metric {self.name}: `ratio` is {self.ratio}, but must be above 1 (1.1 allows a 10% increase)"
+            )
         if self.absolute is not None and not 0 < self.absolute < math.inf:
-            raise ValueError(f"metric {self.name}: absolute is {self.absolute}, but must be greater than 0")
+            raise ValueError(f"metric {self.name}: `absolute` is {self.absolute}, but must be greater than 0")
         if not 1 < self.fatal < math.inf:
             raise ValueError(
-                f"metric {self.name}: fatal is {self.fatal}, but must be above 1 (3 means three times worse)"
+                f"metric {self.name}: `fatal` is {self.fatal}, but must be above 1 (3 means three times worse)"
             )
 
 
@@ -76,11 +78,11 @@ class Rules(Value):
     - ``planned``: the number of samples in the complete comparison.
     - ``false_stops``: the maximum probability of wrongly stopping a harmless fault, over all deciding metrics and
       samples.
-    - ``pass_score``, ``fail_score``: from 0 to 100; between them the verdict is ``inconclusive``. An interim score
-      under ``fail_score`` stops the fault.
+    - ``pass_score``, ``fail_score``: thresholds from 0 to 100. A score between them gives the verdict
+      ``inconclusive``. An interim score below ``fail_score`` stops the fault.
     - ``coverage``: the fraction of metrics that must have a result for the comparison to pass. The same fraction of
       samples must have data.
-    - ``gap``: a deciding metric without data in this many consecutive samples stops the fault.
+    - ``gap``: the fault is stopped if a deciding metric has no data for this many consecutive samples.
     - ``weights``: the weight of each metric group in the score; the default is 1.
     """
 
@@ -95,10 +97,11 @@ class Rules(Value):
     def __post_init__(self) -> None:
         if not (0 < self.false_stops < 1 and 0 < self.coverage <= 1 and self.planned >= 0 and self.gap > 0):
             raise ValueError(
-                f"invalid {self}: false_stops and coverage must be fractions, and planned and gap must be counts"
+                f"invalid {self}: `false_stops` and `coverage` must be fractions, "
+                "and `planned` and `gap` must be counts"
             )
         if not 0 <= self.fail_score < self.pass_score <= 100:
-            raise ValueError(f"invalid {self}: fail_score must be below pass_score, and both must be from 0 to 100")
+            raise ValueError(f"invalid {self}: `fail_score` must be below `pass_score`, and both must be from 0 to 100")
 
 
 class Interim(Value):
@@ -163,8 +166,8 @@ class Judgement(Value):
       cover the time before, during and after the fault.
     - ``threshold``: the ``evidence`` at which a deciding metric ends the fault.
     - ``omitted``: the number of metrics left out of ``metrics``, because they passed or others were worse.
-    - ``recovered``: the seconds until the affected members returned to their baseline; None if they did not or it is
-      unknown. ``recovery`` describes this in words, unless ``reason`` already does.
+    - ``recovered``: how many seconds the affected members took to return to their baseline; None if they did not return
+      or the time is unknown. ``recovery`` describes the recovery in words, unless ``reason`` already does.
     """
 
     verdict: Verdict

@@ -34,7 +34,7 @@ _STRING = r'"(?:\\.|[^"\\])*"?'  # an unclosed string also matches, which keeps 
 
 
 class ComparisonRequest(Value):
-    """The releases to compare, and the Unix times from which their samples are used.
+    """The releases to compare, and the start times (Unix time) of the periods to compare.
 
     All samples since the rollout attempt started (``attempt_began``) can make the new release fail, but only those
     since the current rollout step started (``step_began``) count towards a pass.
@@ -124,13 +124,16 @@ class NamedComparison(Value):
         warm = start + self.warm_up if start > buckets.start else buckets.start
         first = math.ceil((warm - buckets.start) / buckets.length)
         if first >= buckets.count:
-            ignored = f"the first {span(timedelta(seconds=self.warm_up))} of each release and step is ignored"
+            warm_up = span(timedelta(seconds=self.warm_up))
+            ignored = f"samples from the first {warm_up} of each release and rollout step are ignored"
             return nothing_compared(samples.releases, f"{samples.releases[0]} is warming up: {ignored}")
         recent = [[_slice(found, first, buckets.count) for found in group] for group in (samples.new, samples.old)]
         buckets = Buckets(buckets.start + first * buckets.length, buckets.length, buckets.count - first)
         paired = pairs(settings.names, recent[0], recent[1], source.texts)
         if len(paired) > MOST_METRICS:
-            raise UsageError(f"the queries return {len(paired)} series, but the limit is {MOST_METRICS}: select fewer")
+            raise UsageError(
+                f"the queries return {len(paired)} series, but the limit is {MOST_METRICS}: narrow the queries"
+            )
         metrics = [settings.metric(pair) for pair in paired]
         new, old = ([pair.pick(group, buckets.count, source.missing) for pair in paired] for group in recent)
         for pair, metric, of_new, of_old in zip(paired, metrics, new, old, strict=True):
@@ -143,8 +146,8 @@ class NamedComparison(Value):
     def _running(self, found: Sequence[ByLabels], count: int) -> list[bool]:
         """Return, for each sample, whether the release was running.
 
-        Any non-zero value shows that the release was running. Zeros show this only if every query that depends on the
-        release has a value.
+        Any non-zero value shows that the release was running. Without one, the release counts as running only if every
+        query that depends on the release has a value.
         """
         witnesses = [found[number] for number in self._witnesses()]
 
@@ -167,7 +170,8 @@ class NamedComparison(Value):
         if any(not source.missing or source.missing[n] is None for n in self._witnesses()):
             return f"{source} {absent}"
         fix = "add a metric that has data only while the release runs, such as (errors or vector(0)) / requests"
-        return f"{source} {absent}, or only default values that would also be returned for a nonexistent release: {fix}"
+        defaults = "returns only default values, as it would for a release that does not exist"
+        return f"{source} {absent}, or {defaults}: {fix}"
 
 
 def _has_fallback(query: str) -> bool:

@@ -39,7 +39,7 @@ class MetricRecovery:
     """Tracks one metric's recovery after a fault.
 
     Once enough recent samples are normal, ``recovered`` is the number of the first of those normal samples.
-    ``without_data`` counts the latest consecutive samples without data.
+    ``without_data`` is the number of consecutive samples, up to the latest one, that have no data.
     """
 
     def __init__(self, metric: Metric, baseline: Baseline) -> None:

@@ -1,8 +1,9 @@
 """Compare two releases as their samples arrive, for a caller that polls until the result is conclusive.
 
-A confidence interval is right in 99 of 100 single checks, but repeated checks inflate the false-positive rate. So each
-metric is decided by an E-value, which reaches 1/p by chance in at most a fraction p of releases, however often it is
-checked. The E-value is the t-statistic mixed over effect sizes (Lai 1976; one-sided as in Wang and Ramdas 2024).
+A confidence interval that is checked once is right 99 times out of 100, but repeated checks inflate the false-positive
+rate. Each metric is therefore judged by an E-value, which reaches 1/p by chance in at most a fraction p of releases,
+however often it is checked. The E-value is the t-statistic mixed over effect sizes (Lai 1976; one-sided as in Wang and
+Ramdas 2024).
 
 A regression that affects only some of the samples is detected by ``episodes.py``.
 
@@ -61,7 +62,7 @@ def _decide(metric: Metric, new: Series, old: Series, rules: Rules, threshold: f
     conclusion = conclude_metric(metric, new, old, rules, 1)
     result = conclusion.result
     if (past := _past_limit(metric, new)) is not None:
-        reason = f"{past:.3g} on affected members in two consecutive samples; the limit is {metric.limit:g}"
+        reason = f"affected members reached {past:.3g} in two consecutive samples; the limit is {metric.limit:g}"
         is_fatal = result.status == "harmed" and conclusion.is_past_fatal
         return replace(result, status="harmed", reason=reason, is_fatal=is_fatal)
     pairs = [pair for pair in zip(new, old, strict=True) if difference(metric, *pair) is not None]
@@ -110,7 +111,7 @@ def _decide_overall(
 
 
 def _past_limit(metric: Metric, new: Series) -> float | None:
-    """Find the first two consecutive samples beyond the metric's hard limit; return the later one, or None."""
+    """Find the first two consecutive samples beyond the metric's hard limit; return the second value, or None."""
     if (limit := metric.limit) is None:
         return None
     is_past = operator.gt if metric.worse == "higher" else operator.lt

@@ -23,7 +23,7 @@ _COMMIT = re.compile(r"\b([0-9a-f]{8})[0-9a-f]{32}\b")
 
 
 def release_text(name: str) -> str:
-    """Return a release's name, with any commit hash shortened to 8 digits."""
+    """Return a release's name, with any commit hash shortened to 8 characters."""
     return _COMMIT.sub(r"\1", name)
 
 

@@ -50,7 +50,7 @@ _new_attempt = constructor(Attempt)
 
 
 class FaultHistory(Struct):
-    """Reads faults from the ledger and caches them, because guards query them before every new fault.
+    """Reads faults from the ledger and caches them, because the guards query the history before every new fault.
 
     Only new and previously active faults are read again, because the rows of ended faults never change.
 
@@ -66,7 +66,7 @@ class FaultHistory(Struct):
     lock: Lock = field(default_factory=Lock)
 
     def find(self, connection: Connection, since: datetime) -> list[Attempt]:
-        """Return the active faults, those that began at or after ``since``, and failed ones that await analysis.
+        """Return the faults that are active, began at or after ``since``, or failed and are awaiting analysis.
 
         The oldest fault comes first. Dry runs are excluded.
         """

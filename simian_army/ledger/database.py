@@ -22,7 +22,7 @@ _MAX_IDLE = 4
 
 
 class Connection(ABC):
-    """A connection to a database. Statements name their parameters like ``:seq``.
+    """A connection to a database. Statements use named parameters, such as ``:seq``.
 
     ``driver_connection`` is a ``sqlite3`` or ``psycopg`` connection; both have the same methods.
     """
@@ -194,16 +194,16 @@ class Database(ABC):
         return mask_secrets(text, forms)
 
 
-_SERVER_GONE = "the connection to the server was lost; the next call reconnects"
-_SERVER_HANGS = "the server or the network is not responding: check both; the next call retries"
+_SERVER_GONE = "the connection to the server was lost; the next operation will reconnect"
+_SERVER_HANGS = "the server or the network is not responding: check both. The next operation will try again"
 _ADVICE = (
     ("locked", "another process has locked the ledger for too long: find that process (fuser FILE) and try again"),
     ("not a database", "the file is not an SQLite database: use another file, or restore this one from a backup"),
     ("malformed", "the file is damaged: restore it and its .head file from a backup"),
-    ("readonly", "the file cannot be written: grant this user write permission on the file and its folder"),
+    ("readonly", "the file cannot be written: grant this user write permission on the file and its directory"),
     (
         "unable to open",
-        "the file cannot be opened: grant this user read and write permission on the file and its folder",
+        "the file cannot be opened: grant this user read and write permission on the file and its directory",
     ),
     ("disk I/O error", "check the disk, which may be full or unavailable"),
     ("disk is full", "free some disk space and try again"),
@@ -212,7 +212,7 @@ _ADVICE = (
     ("Connection refused", "no server is listening at that address: start PostgreSQL, or correct the host and port"),
     ("authentication failed", "specify the correct user and password, as in postgresql://USER:${env:NAME}@HOST/DB"),
     ("no password supplied", "specify the password, as in postgresql://USER:${env:NAME}@HOST/DB"),
-    ('role "', "create this user in PostgreSQL, or correct its name"),
+    ('role "', "create this user in PostgreSQL, or correct the user name"),
     ("does not exist", "create the database (CREATE DATABASE ... ENCODING 'UTF8'), or correct its name"),
     (
         "permission denied",
@@ -222,13 +222,16 @@ _ADVICE = (
         "read-only transaction",
         "this is a standby server: connect to the primary, or add ?target_session_attrs=read-write",
     ),
-    ("too many clients", "raise max_connections: each Simian Army process uses up to 16 connections"),
-    ("connection slots", "raise max_connections: each Simian Army process uses up to 16 connections"),
+    ("too many clients", "increase max_connections: each Simian Army process uses up to 16 connections"),
+    ("connection slots", "increase max_connections: each Simian Army process uses up to 16 connections"),
     ("resolve host", "correct the host name, or check DNS"),
     ("no response within", _SERVER_HANGS),
     (
         "timeout",
-        "the server or the network is not responding, or a transaction is blocking the ledger; the next call retries",
+        (
+            "the server or the network is not responding, or a transaction is blocking the ledger; "
+            "the next operation will try again"
+        ),
     ),
     ("closed the connection", _SERVER_GONE),
     ("terminating connection", _SERVER_GONE),
@@ -244,7 +247,7 @@ def _add_advice(text: str) -> str:
 def _names_an_event(text: str) -> bool:
     """Return whether the database error reports a duplicate event key, or a target that already has an active fault.
 
-    A duplicate ``seq`` is different: in that case the event has not been stored.
+    A duplicate ``seq`` does not count, because in that case the event has not been stored.
     """
     # PostgreSQL names the violated index, and SQLite names the table and column.
     return any(name in text for name in ("ix_events_key", "events.key", "open_faults"))

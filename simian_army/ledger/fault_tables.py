@@ -1,8 +1,8 @@
 """Maintain the derived tables of active faults and outcomes, so that queries need not read every event.
 
-``open_faults`` has a row for each fault from INTENDED until the event that ends it. The outcomes table, named
-``lines``, lists the faults that have not been judged yet, and the groups that were stopped by a failed fault. A stopped
-group receives no faults until the run is analysed with `simian analyse`.
+A fault has a row in ``open_faults`` from its INTENDED event until the event that ends it. The outcomes table, named
+``lines``, lists the faults that have not been judged yet, and the groups that were stopped because a fault had a failed
+outcome. A stopped group receives no faults until the run is analysed with `simian analyse`.
 """
 
 from __future__ import annotations
@@ -58,7 +58,10 @@ SELECT seq FROM events WHERE phase = 'analysed' AND 0 < (
 
 
 def update_open_faults(connection: Connection, step: FaultStep) -> None:
-    """Update ``open_faults`` in the transaction that writes an event. Keep ``replay_open_faults`` in sync."""
+    """Update ``open_faults`` in the transaction that writes an event.
+
+    Keep this function consistent with ``replay_open_faults``.
+    """
     if step.dry_run or not step.target:
         return
     fault = {"run": step.run, "target": step.target, "phase": str(step.phase)}
@@ -93,7 +96,10 @@ def read_open_faults(connection: Connection) -> dict[FaultKey, str]:
 
 
 def follow_step(rows: OutcomeRows, step: FaultStep) -> None:
-    """Update the outcome ``rows`` for one event: a new fault awaits its outcome, and a failed fault awaits analysis."""
+    """Update the outcome ``rows`` for one event.
+
+    A new fault is listed until it is judged. If its outcome is a failure, it stays listed until its run is analysed.
+    """
     key = (step.run, step.target)
     if step.dry_run:
         return
@@ -127,7 +133,7 @@ def update_stopped_groups(connection: Connection, step: FaultStep) -> None:
 
 
 def stopped_groups(connection: Connection) -> list[tuple[Row, StoppedGroup]]:
-    """Return each failed fault that blocks further faults on its group, with its outcome, oldest first.
+    """Return the failed faults that block further faults on their groups, oldest first, each with its outcome.
 
     Each fault is represented by the row of its INTENDED event, or of its JUDGED event if there is no INTENDED event.
     """
@@ -155,8 +161,8 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
     """Return a ledger row number after which this monkey has no faults with a failed outcome; 0 if it never had any.
 
-    A failure is either still in the outcomes table, or was cleared by `simian analyse`, whose event comes later in the
-    ledger.
+    Each failure is either still in the outcomes table, or has been cleared by `simian analyse`. For a cleared failure,
+    the row of the analysis is used, because it always comes after the failure.
     """
     return max(connection.value(query, entry=entry) or 0 for query in (_LAST_STOP, _LAST_ANALYSIS))
 

@@ -33,7 +33,8 @@ class Head(Value):
 class HeadFile:
     """This machine's record of the ledger's newest row, signed with the fleet key.
 
-    The file only advances along the hash chain. If it does not match the chain, it is left unchanged as evidence.
+    The recorded row only moves forward along the hash chain. A file that does not match the chain is left unchanged, as
+    evidence.
     """
 
     def __init__(self, path: Path, key: bytes) -> None:

@@ -80,8 +80,7 @@ def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tupl
 def find_latest_tests(database: Database, *, embedded: bool) -> Iterator[AuditEvent]:
     """Yield the latest TESTED event for each workload, cluster, test and finding, oldest first.
 
-    These events supersede the earlier ones, so omitting the earlier ones does not change the test results or open
-    weaknesses.
+    Earlier events are superseded by these, so omitting them does not change the test results or the open weaknesses.
 
     Raises:
         LedgerError: the ledger cannot be read.

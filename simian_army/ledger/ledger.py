@@ -1,7 +1,7 @@
 """The ledger: stores each event before it is acted on, and serves queries for active faults and history.
 
 Before a fault touches its target, its INTENDED event is stored with everything needed to undo it. The table of active
-faults is updated in the same transaction, so after a crash one place lists everything that must be reverted.
+faults is updated in the same transaction, so after a crash that table lists everything that must be reverted.
 """
 
 from __future__ import annotations
@@ -168,7 +168,7 @@ class SqlLedger(Struct):
         """Store an INTENDED event if its target has no active fault and ``recheck`` allows it.
 
         ``recheck`` runs in the same transaction, so that no other process can use up a budget in between. It receives
-        the faults from ``since`` onwards, which by default covers the last 8 days.
+        the faults from ``since`` onwards. By default, ``since`` is 8 days before the event.
 
         Returns:
             The stored event, or None and the verdicts that denied it.
@@ -192,7 +192,7 @@ class SqlLedger(Struct):
         return self._announce(stored)[0], ()
 
     def attempts(self, since: datetime) -> Sequence[Attempt]:
-        """Return the active faults, those that began at or after ``since``, and failed ones that await analysis.
+        """Return the faults that are active, began at or after ``since``, or failed and are awaiting analysis.
 
         The oldest fault comes first. Test pods are omitted unless they are stuck.
         """
@@ -201,7 +201,7 @@ class SqlLedger(Struct):
         return [attempt for attempt in attempts if attempt.kind != TEST_POD or attempt.phase is Phase.STUCK]
 
     def open_faults(self) -> Sequence[tuple[AuditEvent, Phase]]:
-        """Return the INTENDED event of each active fault with its latest phase, oldest first."""
+        """Return the INTENDED event of each active fault with the fault's latest phase, oldest first."""
         query = """
         SELECT events.*, open_faults.phase AS latest
         FROM open_faults JOIN events ON events.seq = open_faults.seq ORDER BY events.seq
@@ -283,7 +283,7 @@ class SqlLedger(Struct):
     def read_about(
         self, targets: Collection[str], filters: Mapping[str, str], since: datetime | None = None
     ) -> Sequence[AuditEvent]:
-        """Return the events for these target ids, in order. See ``read`` for ``filters`` and ``since``."""
+        """Return the events for these target IDs, in order. See ``read`` for ``filters`` and ``since``."""
         conditions = _without_index([column for column in filters if filters[column]], since)
         return self._read_in("target", targets, conditions, {**filters, "since": since and to_timestamp(since)})
 
@@ -294,7 +294,7 @@ class SqlLedger(Struct):
     def _read_in(
         self, column: str, ids: Collection[str], conditions: Sequence[str] = (), filters: Mapping[str, object] = {}
     ) -> Sequence[AuditEvent]:
-        """Return the events whose ``column`` holds one of these ids, in order."""
+        """Return the events whose ``column`` holds one of these IDs, in order."""
         wanted, rows = sorted(ids), list[Row]()
         for start in range(0, len(wanted), _PAGE):
             names = {f"id_{number}": each for number, each in enumerate(wanted[start : start + _PAGE])}
@@ -335,9 +335,9 @@ class SqlLedger(Struct):
             return connection.value("SELECT max(seq) FROM events") or 0
 
     def is_in_use(self) -> bool:
-        """Return whether the ledger has any event that is not a dry run.
+        """Return whether the ledger has any event that is not from a dry run.
 
-        The ledger's mere existence proves nothing, because any command creates one.
+        A ledger can exist without being in use, because any command creates one.
         """
         with self.database.read() as connection:
             return connection.value("SELECT seq FROM events WHERE leashed = 0 ORDER BY seq LIMIT 1") is not None
@@ -352,8 +352,8 @@ class SqlLedger(Struct):
     def start_of_runs(self, since: datetime) -> int:
         """Return a row number that precedes every event of the runs that were active at or after this time.
 
-        Return 0 if there are too many such runs, because scanning all rows is then faster than finding their earliest
-        event.
+        Return 0 if there have been too many events since that time, because scanning all rows is then faster than
+        finding the runs' earliest event.
         """
         first, newest = self.first_seq(since), self.last_seq()
         if not first or newest - first > _SEARCHED_AT_ONCE:
@@ -461,7 +461,7 @@ class SqlLedger(Struct):
         """
         if self.database.file is None and not self.head_file.path.exists():
             seq, path = newest["seq"], self.head_file.path
-            logging.getLogger(__name__).warning("no head file %s: creating it at row %s", path, seq)
+            logging.getLogger(__name__).warning("the head file %s is missing: creating it at row %s", path, seq)
             self.head_file.create(Head(seq, newest["hash"]))
 
 
@@ -483,6 +483,7 @@ def _default_head(database: Database) -> Path:
 def _without_index(columns: Iterable[str], since: datetime | None) -> list[str]:
     """Return SQL conditions that use no index, and so only filter the rows that another condition finds.
 
-    SQLite does not know which index is the most selective, but it never uses one for an expression.
+    SQLite does not know which index is the most selective, and may choose the wrong one. Wrapping a column in an
+    expression prevents SQLite from using that column's index.
     """
     return [*(f"{column} || '' = :{column}" for column in columns), *(["at >= :since"] if since else [])]

@@ -70,7 +70,7 @@ def _check_beginning(old: SqlLedger, new: SqlLedger, connection: Connection) -> 
     if newest and not old.has_row(Head(newest["seq"], newest["hash"])):
         raise UsageError(
             f"nothing was copied: {new.database.label} already contains events. Set `ledger` to an empty database or "
-            "a new file, and run the copy before an agent uses the new ledger"
+            "a new file, and copy the events before any agent uses the new ledger"
         )
 
 
@@ -98,7 +98,7 @@ def _read_page(connection: Connection, after: int) -> list[Row]:
 
 
 def _read_table(connection: Connection, name: str) -> list[Row]:
-    """Return all rows of a table. The oldest ledger formats lack some tables."""
+    """Return all rows of a table, or no rows if the table is missing, as some are in the oldest ledger formats."""
     columns = ", ".join(TABLES[name])
     return connection.rows(f"SELECT {columns} FROM {name}") if connection.has_table(name) else []  # noqa: S608 - the same
 
@@ -113,7 +113,7 @@ def _insert(connection: Connection, name: str, rows: Sequence[Row]) -> None:
     except UnicodeEncodeError as error:
         numbers = f"{rows[0]['seq']} to {rows[-1]['seq']}"
         raise LedgerError(
-            f"nothing was copied: one of the rows {numbers} was modified and is not valid text"
+            f"nothing was copied: a row in the range {numbers} was modified and contains invalid text"
         ) from error
 
 

@@ -5,10 +5,10 @@ PostgreSQL has the same tables and hash chain as SQLite.
 - **Order.** One process writes at a time, because each row needs the previous row's hash. The writer holds an advisory
   lock until it commits; a table lock would also block vacuum. Writes use READ COMMITTED, because a snapshot taken
   before the lock would miss rows. Reads use REPEATABLE READ.
-- **Timeouts.** A hung server does not enforce its own ``statement_timeout``. So the client tracks the deadline too, and
-  closes the connection when the deadline passes.
+- **Timeouts.** A hung server does not enforce its own ``statement_timeout``. The client therefore tracks the deadline
+  too, and closes the connection when the deadline passes.
 - **Lost responses.** If a COMMIT gets no response, the event may or may not be stored. Retried events have a key
-  derived from their content, so the retry finds the first write.
+  derived from their content, so a retry detects whether the first write succeeded.
 
 The tables' owner can disable the triggers that reject changes. The hash chain still reveals what was changed.
 """
@@ -118,7 +118,7 @@ class PostgresDatabase(Database):
 def connect_options(url: DatabaseUrl) -> dict[str, Any]:
     """Return the arguments with which the driver connects to a URL.
 
-    Several servers are written as ``?host=a,b&port=1,2`` or as ``?host=a:1&host=b:2``.
+    A URL can list several servers, as ``?host=a,b&port=1,2`` or as ``?host=a:1&host=b:2``.
     """
     parts = {"user": url.user, "password": url.password, "host": url.host, "port": url.port, "dbname": url.database}
     options = {name: value for name, value in (*parts.items(), *url.options) if value}
@@ -137,7 +137,7 @@ def secrets_in(url: DatabaseUrl) -> tuple[str, ...]:
 
 
 def has_no_input(connection: psycopg.Connection[Any]) -> bool:
-    """Return whether the server has sent nothing.
+    """Return True if no data from the server is waiting to be read.
 
     On an idle connection, the server sends data only to end the session.
     """
@@ -254,6 +254,6 @@ def _set_up(connection: psycopg.Connection[Any]) -> None:
     """Check a new connection's encoding, and apply the session's timeouts and durability setting."""
     encoding = connection.info.parameter_status("server_encoding")
     if encoding != "UTF8":
-        raise LedgerError(f"the ledger's database has the encoding {encoding}: create it with ENCODING 'UTF8'")
+        raise LedgerError(f"the ledger's database uses the {encoding} encoding: recreate it with ENCODING 'UTF8'")
     connection.execute(_SESSION_SETTINGS, (f"{TIMEOUT * 1000:.0f}",))
     connection.commit()

@@ -28,7 +28,7 @@ FIRST_PREVIOUS = "0" * 64
 
 
 def to_row(event: AuditEvent) -> Row:
-    """Convert an event to a row without ``hash``.
+    """Convert an event to a row, leaving out the ``hash`` column.
 
     ``name`` and ``scope`` are copied from the event's data for use in queries.
 
@@ -117,8 +117,8 @@ def read_subject_data(row: Row, column: str) -> IntentData:
 class FaultStep(Value):
     """The part of an event that the fault tables store: what happened to which fault.
 
-    - ``awaits_outcome``: the fault is injected, and will be judged.
-    - ``is_bad``: the event reports that the fault failed.
+    - ``awaits_outcome``: the event is the INTENDED event of a fault that will be judged.
+    - ``is_bad``: the event reports a failed outcome for the fault.
     """
 
     seq: int
@@ -210,7 +210,9 @@ def _data_to_json(event: AuditEvent) -> str:
     try:
         return canonical_json(dict(event.data))
     except (TypeError, ValueError, RecursionError) as error:
-        raise LedgerError(f"the data of the {event.phase} event in run {event.run} is not JSON: {error}") from error
+        raise LedgerError(
+            f"the data for the {event.phase} event in run {event.run} cannot be serialised as JSON: {error}"
+        ) from error
 
 
 def _data_from_json(text: str, decoder: msgspec.json.Decoder[Any] = _ALL_KEYS) -> Json:

@@ -103,7 +103,7 @@ NEWEST = "0002"
 
 
 def is_up_to_date(connection: Connection) -> bool:
-    """Return whether the tables have the newest revision."""
+    """Return whether the tables are at the latest schema revision."""
     return _revision(connection) == NEWEST
 
 
@@ -142,7 +142,7 @@ def check_revision(connection: Connection, label: str) -> None:
 def _refuse_newer(revision: str, label: str) -> None:
     if revision > NEWEST:
         raise LedgerError(
-            f"the ledger {label} was written by a newer version (schema {revision}): install that version"
+            f"the ledger {label} was written by a newer version of Simian Army (schema {revision}): upgrade to use it"
         )
 
 

@@ -24,9 +24,9 @@ _UNREADABLE = (ValueError, TypeError, KeyError, RecursionError, LedgerError)
 
 
 class FileSpool(Value):
-    """A file of JSON lines, one event each, signed with the fleet key. Several processes may share it.
+    """A JSON Lines file with one event per line, signed with the fleet key. Several processes may share it.
 
-    A damaged line does not block the others: it is reported by a STUCK event and saved in ``PATH.damaged``.
+    A damaged line does not block the others: it is reported as a STUCK event and saved in ``PATH.damaged``.
     """
 
     path: Path
@@ -106,8 +106,8 @@ class FileSpool(Value):
 
     def _report_damage(self, line: str, reason: str) -> AuditEvent:
         detail = (
-            f"a spooled event cannot be read ({reason}). It starts with {line[:MAX_SHOWN]!r} and was saved in "
-            f"{self.path.name}.damaged; it may record that a fault was reverted"
+            f"a spooled event cannot be read ({reason}). It may be the record of a fault's revert. The line starts "
+            f"with {line[:MAX_SHOWN]!r} and was saved in {self.path.name}.damaged"
         )
         data = EndData(detail=detail, fault="", reason="spool")
         # the same line always gives the same key, so that it is reported once
@@ -139,7 +139,10 @@ class FileSpool(Value):
                     raise LedgerError(f"the spool {self.path} is locked by another process: use fuser to identify it")
                 yield
         except OSError as error:
-            raise LedgerError(f"the spool {self.path}: {error}; grant this user write permission there") from error
+            raise LedgerError(
+                f"cannot access the spool {self.path} ({error}): "
+                "grant this user write permission on the spool's files and directory"
+            ) from error
 
 
 @contextmanager

@@ -43,7 +43,7 @@ class SqliteDatabase(Database):
     """A ledger database in an SQLite file. With ``read_only``, the file is neither created nor modified.
 
     Raises:
-        LedgerError: the URL does not name a file, or its folder does not exist.
+        LedgerError: the URL does not name a file, or its directory does not exist.
     """
 
     def __init__(self, url: DatabaseUrl, *, read_only: bool = False) -> None:
@@ -96,7 +96,7 @@ def _read_only_uri(file: Path) -> str:
 
     Even in read-only mode, SQLite creates two side files (``-wal`` and ``-shm``), and only a writable connection
     removes them on close. Where SQLite cannot create them, such as on a read-only volume, the URI must declare that
-    there are no writers. That declaration is safe if the side files are missing.
+    there are no writers. That declaration is safe as long as the side files do not exist.
     """
     uri = file.absolute().as_uri()
     if file.with_name(f"{file.name}-wal").exists():
@@ -114,7 +114,9 @@ def _database_file(url: DatabaseUrl) -> Path:
         raise LedgerError("an SQLite ledger must be a file: use sqlite:///simian.db or sqlite:////full/path.db")
     file = Path(url.database)
     if not file.parent.is_dir():
-        raise LedgerError(f"the ledger's folder, {file.parent}, does not exist: create it with mkdir -p {file.parent}")
+        raise LedgerError(
+            f"the ledger's directory, {file.parent}, does not exist: create it with `mkdir -p {file.parent}`"
+        )
     return file
 
 
@@ -156,7 +158,7 @@ _NETWORK_FILE_SYSTEMS = frozenset({"9p", "afs", "ceph", "cifs", "fuse.glusterfs"
 
 
 def network_file_system(file: Path, mounts: Path = Path("/proc/self/mountinfo")) -> str:
-    """Return the type of network file system that the file is on; empty if it is local or unknown.
+    """Return the type of network file system that holds the file; empty if the file system is local or unknown.
 
     SQLite's locks and write-ahead log are unreliable on network file systems (sqlite.org/useovernet.html).
     """

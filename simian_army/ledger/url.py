@@ -28,7 +28,7 @@ _DRIVERS = {"sqlite": "pysqlite", "postgresql": "psycopg"}
 class DatabaseUrl(Value):
     """The decoded parts of a URL. Missing parts are empty, and ``options`` are pairs because names may repeat.
 
-    Its string form omits the password and the options.
+    ``str()`` omits the password and the options.
     """
 
     backend: str
@@ -57,7 +57,7 @@ def parse_url(url: str) -> DatabaseUrl:
     """
     match = _PATTERN.fullmatch(url)
     if match is None:
-        raise LedgerError("`ledger` is not a database URL: use a URL such as sqlite:///simian.db")
+        raise LedgerError("`ledger` is not a valid database URL: use a URL such as sqlite:///simian.db")
     backend, driver, user, password, host, port, database, options = (part or "" for part in match.groups())
     if host and url.count("@") > 1:  # messages would show the end of the password as the host
         raise LedgerError("ledger: in the user name and password, @ must be written as %40, and % as %25")

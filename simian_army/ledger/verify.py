@@ -60,9 +60,9 @@ def _check_row(row: Row, key: bytes, last_seq: int, last_hash: str) -> list[str]
         missing = f"row {last_seq + 1}" if seq == last_seq + 2 else f"rows {last_seq + 1} to {seq - 1}"
         problems.append(f"{missing}: deleted")
     elif row["previous"] != last_hash:
-        problems.append(f"row {seq}: does not follow row {last_seq}: rows were reordered, or one of them was edited")
+        problems.append(f"row {seq}: does not link to row {last_seq}, so the rows were reordered or one was edited")
     if not has_valid_hash(key, row):
-        problems.append(f"row {seq}: edited or forged: the hash does not match the content and the fleet key")
+        problems.append(f"row {seq}: edited or forged (its hash is not valid for its content and the fleet key)")
     return problems
 
 
@@ -80,8 +80,8 @@ def _check_head(head: Head, last_seq: int, hash_at_head: str) -> list[str]:
     if head.seq > last_seq:
         return [
             (
-                f"row {last_seq + 1}: the ledger is truncated: the head file records {head.seq} rows, but the ledger "
-                f"has {last_seq}"
+                f"row {last_seq + 1}: the ledger is truncated (the head file records {head.seq} rows, but the ledger "
+                f"has {last_seq})"
             )
         ]
     if head.seq and hash_at_head != head.hash:

@@ -13,7 +13,10 @@ REFRESH = 300.0
 
 
 class CoverageCounts(Value):
-    """Counts of workloads by coverage state, and of open weaknesses by namespace (where workloads have opted in)."""
+    """Counts of workloads by coverage state, and of open weaknesses by namespace.
+
+    A namespace is listed only if one of its workloads has opted in or has a weakness.
+    """
 
     workloads: Mapping[str, int]
     weaknesses: Mapping[str, int]

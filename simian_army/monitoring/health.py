@@ -35,8 +35,8 @@ class AgentStatus(Value):
     """Callbacks that report an agent's current state to the health checks and metrics.
 
     Args:
-        lease_left: seconds for which this agent is guaranteed to be the leader; 0 if it is not.
-        heartbeat_age: seconds since the scheduler's last heartbeat; None if it is not running, as on a standby agent.
+        lease_left: how many more seconds this agent is guaranteed to remain the leader; 0 if it is not the leader.
+        heartbeat_age: seconds since the scheduler's last heartbeat; None if no scheduler runs, as on a standby agent.
         is_halted: whether the fleet is halted.
         next_fires: the time of each monkey's next scheduled run.
         lease_trouble: why the leader is unknown; empty if it is known.
@@ -78,7 +78,7 @@ def _reply(checks: Sequence[HealthCheck]) -> Reply:
 def _check_heartbeat(agent_status: AgentStatus) -> HealthCheck:
     age = agent_status.heartbeat_age()
     if age is None:
-        return HealthCheck("heartbeat", ok=True, value="not the leader, so no monkeys are scheduled")
+        return HealthCheck("heartbeat", ok=True, value="this agent is not the leader, so it schedules no monkeys")
     return HealthCheck(
         "heartbeat", ok=age < MAX_HEARTBEAT_AGE, value=f"{age:.1f} s ago (limit {MAX_HEARTBEAT_AGE:g} s)"
     )
@@ -99,7 +99,8 @@ def _check_lease(agent_status: AgentStatus) -> HealthCheck:
 class HeartbeatFile(Value):
     """A file with the time of the last heartbeat, for a process without health endpoints.
 
-    The time is monotonic: all processes on a machine share that clock, and changes to the wall clock do not affect it.
+    The time comes from the monotonic clock, which all processes on a machine share and which is not affected by changes
+    to the wall clock.
     """
 
     file: Path

@@ -24,7 +24,7 @@ class LedgerReader(Struct):
     """Polls the ledger and passes the results to callbacks.
 
     Args:
-        on_attempts: called on each read with the active faults, and the failed ones that block a group.
+        on_attempts: called on each read with the active faults and the failed faults that block a group.
         on_event: called with each new event while this agent is the leader, including events that this process wrote.
         is_leader: returns whether this agent is the leader.
         head_log: logs the ledger's newest row; None outside an agent.
@@ -90,7 +90,7 @@ class LedgerReader(Struct):
 
 
 class HeadLog(Struct):
-    """Logs the newest row's number and hash at most once per ``interval``, or never if the interval is 0.
+    """Logs the newest ledger row's number and hash at most once per ``interval``, or never if the interval is 0.
 
     With these logs, `simian audit verify --hash` can later detect that the ledger was replaced by an older copy.
     """

@@ -123,7 +123,7 @@ class Metrics:
     def begin(self, faults: Mapping[str, Iterable[str]], guards: Iterable[str]) -> None:
         """Initialize every counter to 0, because Prometheus's ``increase`` misses the event that starts a series.
 
-        ``faults`` lists each monkey's faults.
+        ``faults`` maps each monkey to its fault kinds.
         """
         for monkey, kinds in {"": (), **faults}.items():
             for phase in Phase:
@@ -249,7 +249,7 @@ class _CurrentValues(Collector):
 
 @dataclass(frozen=True, slots=True)
 class _WithoutCreationTimes(Collector):
-    """A registry without the ``_created`` sample that the library adds to each counter."""
+    """Wraps a registry and omits the ``_created`` sample that prometheus_client adds to each counter."""
 
     registry: CollectorRegistry
 
@@ -260,7 +260,10 @@ class _WithoutCreationTimes(Collector):
 
 
 def _count_denials(event: AuditEvent) -> Mapping[str, float]:
-    """Return how many of a run's candidates (FIRED event) or selected targets (DENIED event) each guard denied."""
+    """Return the number of targets that each guard denied.
+
+    A FIRED event counts the run's candidates, and a DENIED event counts its selected targets.
+    """
     counts = Count[str]()
     if event.phase is Phase.FIRED:
         for row in RunData.of(event).not_eligible:

@@ -50,7 +50,7 @@ class FaultLabels(NamedTuple):
 class OpenFault(Value):
     """One active fault. ``injected`` is None if this process did not see the injection.
 
-    ``affected`` lists the target first, then the other workloads that have to recover.
+    ``affected`` lists the target first, then the other workloads that must recover from the fault.
     """
 
     affected: Sequence[FaultLabels]

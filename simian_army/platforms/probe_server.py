@@ -29,7 +29,7 @@ Pairs = Sequence[tuple[str, str]]
 
 
 class ProbeResponse(Value):
-    """An HTTP response. For a redirect, ``location`` is the host that it points to."""
+    """An HTTP response. For a redirect, ``location`` is the destination host."""
 
     status: int
     body: bytes
@@ -97,7 +97,7 @@ class ProbeServer(Value):
 
     @property
     def key(self) -> tuple[str, str]:
-        """The cache key for responses. It includes ``login``, because results from the same URL differ by tenant."""
+        """The cache key for responses. It includes ``login``, because one URL can serve several tenants."""
         return self.url, self.login
 
     @property
@@ -130,14 +130,14 @@ class ProbeServer(Value):
         return self._exchange("POST", self._with_query(""), json.dumps(body).encode(), "application/json")
 
     def said(self, text: str) -> str:
-        """Prepare text from the server for a message: redact secrets, join it into one line, and truncate it."""
+        """Return the server's text for use in a message: on one line, truncated, and with secrets redacted."""
         return one_line(self.credentials().mask(text), SHOWN)
 
     def error(self, reply: ProbeResponse, text: str) -> PlatformError:
         """Return the error for an unexpected response."""
         if reply.status in (401, 403):
-            ways = f"{self.settings[0]}, or user and password in the URL"
-            return Forbidden(f"{reply.status}: the credentials were rejected: check {ways}")
+            ways = f"{self.settings[0]}, or the username and password in the URL"
+            return Forbidden(f"{reply.status}: the credentials were rejected; check {ways}")
         if reply.location:
             return PlatformError(redirected(reply))
         return PlatformError(f"{reply.status} {self.said(text)}".rstrip())
@@ -169,12 +169,12 @@ class ProbeServer(Value):
             location = self.said(urlsplit(redirect_url).netloc.rpartition("@")[2])
         except HttpError as error:
             explained = {
-                "untrusted": f"{error}: set {self.settings[1]} to a file with the server's CA certificate",
+                "untrusted": f"{error}; set {self.settings[1]} to a file with the server's CA certificate",
                 "timeout": f"no response within {self.timeout:g} s",
             }
             raise PlatformError(explained.get(error.code) or self.said(f"no complete response: {error}")) from error
         except OSError as error:
-            unread = f"the certificates in {self.ca} (ca) cannot be read"
+            unread = f"the certificates in {self.ca} (set by `ca`) cannot be read"
             raise PlatformError(f"{unread}: {error.strerror or error}") from error
         except ValueError as error:
             raise PlatformError(self.said(f"no complete response: {error}")) from error
@@ -183,4 +183,4 @@ class ProbeServer(Value):
 
 def redirected(reply: ProbeResponse) -> str:
     """Return the error message for a redirect, which is never followed."""
-    return f"{reply.status}: the server redirects to {reply.location}, but redirects are not followed: use that URL"
+    return f"{reply.status}: the server redirects to {reply.location}, but redirects are not followed; use that URL"

@@ -1,4 +1,4 @@
-"""PromQL queries: parse placeholders such as ``$namespace``, substitute a target's values safely, and send them."""
+"""Parse and send PromQL queries, safely replacing placeholders such as ``$namespace`` with a target's values."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ def matcher(text: str) -> Query:
     """
     check_length(text)
     if not _MATCHER.fullmatch(text):
-        raise ValueError(f'{quoted(text)} is not a matcher: use =, !=, =~ or !~, as in severity="page"')
+        raise ValueError(f'{quoted(text)} is not a valid matcher; use =, !=, =~ or !~, as in severity="page"')
     return parse(text)
 
 
@@ -173,7 +173,7 @@ def values(target: Target) -> dict[str, str]:
 
 
 def node_of(target: Target) -> str:
-    """Return the target's node (its own name if it is a node), or an empty string if there is none."""
+    """Return the name of the target's node, or of the target itself if it is a node; empty if there is no node."""
     if target.platform != KUBERNETES:
         return ""
     return target.name if target.kind == "node" else str(target.facts.get("node") or "")
@@ -192,6 +192,6 @@ def post_query(server: ProbeServer, path: str, form: Pairs) -> ProbeResponse:
 
 
 def described_warnings(server: ProbeServer, warnings: Sequence[str] | None) -> str:
-    """Explain why a result may be incomplete, or return an empty string if it is complete."""
+    """Describe the server's warnings, which mean that a result may be incomplete; empty if there are none."""
     real = [warning for warning in warnings or () if not warning.startswith(HINT)]
     return f"the server returned warnings: {server.said('; '.join(real))}" if real else ""

@@ -44,8 +44,8 @@ class LedgerWarning(Value):
 class WarningWriter(Struct):
     """Writes each warning once.
 
-    A target is skipped until ``settle`` has elapsed since its latest event, because the platform may still report stale
-    data for it.
+    Warnings about a target are skipped until ``settle`` has elapsed since the target's latest event, because the
+    platform may still report stale data.
     """
 
     ledger: Ledger
@@ -64,7 +64,7 @@ class WarningWriter(Struct):
             self._write_once(warning, "error")
 
     def unreadable(self, subject: str, reason: str) -> None:
-        """Warn that something cannot be read or deleted. The warning is not repeated until ``readable`` is called."""
+        """Warn that ``subject`` cannot be read or deleted. The warning is not repeated until ``readable`` is called."""
         with suppress(LedgerError):
             if subject not in self._unreadable:
                 # The last row number makes the key unique for each outage. The warning is cached, so that a retry after

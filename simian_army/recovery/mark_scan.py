@@ -27,7 +27,7 @@ MarkedTarget: TypeAlias = tuple[Target, Mark | None]
 class ScanStart(Value):
     """A snapshot of the known faults, taken when a recovery scan starts.
 
-    - ``last_seq``: the ledger's last row.
+    - ``last_seq``: the sequence number of the ledger's last row.
     - ``known``: the faults, by run and target id, that this process is handling or that the ledger shows as active.
     - ``scopes``: the scopes to search for marks in addition to the configured ones, keyed by platform.
     """
@@ -40,7 +40,7 @@ class ScanStart(Value):
 class MarkScan(Value):
     """Finds leftover faults by the marks on their targets.
 
-    A mark is valid only if this fleet signed it and the signature names the target that carries it.
+    A mark is valid only if this fleet signed it and the signature covers the id of the fault's target.
     """
 
     platforms: Mapping[str, Platform]
@@ -79,7 +79,7 @@ class MarkScan(Value):
         return marked_targets
 
     def _revert_if_orphan(self, target: Target, mark: Mark, start: ScanStart) -> bool:
-        """Revert a mark's fault, unless the ledger shows that it has ended or that a process is handling it."""
+        """Revert a marked fault, unless the ledger shows that it has ended or that a process is handling it."""
         history = self.orphans.history((mark.run, target.id), start.last_seq)
         if history.changing or history.status in (FaultStatus.OPEN, FaultStatus.CLOSED):
             return False
@@ -90,7 +90,7 @@ class MarkScan(Value):
         why = f"the target has a mark from run {mark.run}, which is not in the ledger"
         if history.status is FaultStatus.UNPROVED:
             why = (
-                f"run {mark.run} is recorded as {history.end_phase}, but its mark is on the target: the injection "
+                f"run {mark.run} is recorded as {history.end_phase}, but its mark is on the target, so the injection "
                 "took effect late"
             )
         fault = Fault(mark.kind, target, undo=mark.undo)
@@ -104,7 +104,7 @@ class MarkScan(Value):
         self.orphans.warnings.write(_copied(target, text, origin) if origin else _forged(target, text))
 
     def _original_target(self, target: Target, text: str, marked_targets: Sequence[MarkedTarget]) -> str:
-        """Return the target named in the signature of this copied mark; empty if it cannot be determined."""
+        """Return the name of the target that this mark was copied from; empty if it cannot be determined."""
         mark = marks.from_text(text)
         if mark is None:
             return ""
@@ -143,15 +143,15 @@ def scopes_by_platform(pairs: Iterable[tuple[str, str]]) -> dict[str, frozenset[
 def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
     detail = (
         f"{target} has the mark of run {mark.run} ({mark.kind}), which was already reverted. The mark is ignored, "
-        "because it came back when an old copy was restored. Check who restored it and what else was changed, then "
-        f"remove {marks.LABEL} and {marks.ANNOTATION}"
+        "because it reappeared when an old copy of the object was restored. Check who restored the object and what "
+        f"else was changed, then remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("replayed-mark", marks.to_text(mark), detail, target, run)
 
 
 def _copied(target: Target, text: str, origin: str) -> LedgerWarning:
     detail = (
-        f"{target} has a mark whose signature names {origin}, so the mark is ignored. Check who copied it, then "
+        f"{target} has a mark that is valid only for {origin}, so the mark is ignored. Check who copied it, then "
         f"remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("copied-mark", text, detail, target)
@@ -162,7 +162,7 @@ def _forged(target: Target, text: str) -> LedgerWarning:
     if mark := marks.from_text(text):
         fault = f"{quoted(mark.kind)} of fleet {quoted(mark.fleet)} until {mark.deadline:%Y-%m-%d %H:%M} UTC"
         origin = (
-            f"It names the fault {fault}, which an earlier installation with a different key may have left behind. "
+            f"The mark names the fault {fault}. An earlier installation with a different key may have left it behind. "
         )
     detail = (
         f"{target} has {problem}, which is ignored. {origin}Check the target, undo any changes manually, then remove "

@@ -4,8 +4,9 @@ An orphan is reverted immediately, unless the ledger proves that the same fault 
 that case the mark can only be a copy of an old one, so it is reported once and never acted on. Without this rule, a
 tenant could replay a mark to make the agent undo later changes by other users.
 
-An injection may reach its target after the ledger has recorded it as failed, so a run that ended without such proof
-does not prevent a revert. A fault adopted from its mark counts as seen, so each mark allows only one revert.
+An injection may take effect after the ledger has recorded it as failed, so without such proof an orphan is reverted
+even if its run has ended. Finding a fault through its mark counts as seeing it on its target, so each mark allows only
+one revert.
 
 The ledger is read before and after the marks are listed. A fault with new events in between is left for the next scan,
 so that a revert in progress is not mistaken for a copied mark, nor an injection in progress for an orphan.
@@ -60,7 +61,7 @@ class FaultStatus(StrEnum):
 
 
 class FaultHistory(Value):
-    """One fault's status in the ledger. ``changing`` means that it has new events since the scan began."""
+    """One fault's status in the ledger. ``changing`` means that the fault has had new events since the scan began."""
 
     status: FaultStatus
     changing: bool = False
@@ -76,7 +77,7 @@ class Orphans(Value):
     warnings: WarningWriter
 
     def history(self, key: tuple[str, str], last_seq: int) -> FaultHistory:
-        """Return a fault's status in the ledger. ``last_seq`` is the ledger's last row when the scan began.
+        """Return a fault's status in the ledger. ``last_seq`` identifies the last row at the start of the scan.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -156,7 +157,7 @@ def _missing_kind(orphan: OrphanedFault) -> LedgerWarning:
     kind, target = orphan.fault.kind, orphan.fault.target
     detail = (
         f"a {orphan.by} of run {orphan.run.id} shows that {kind} is active, but that fault kind is not available. "
-        f"Install its plug-in, or add the platform {target.platform} back to the configuration; the fault is then "
-        "reverted within a minute"
+        f"Install its plug-in, or add the platform {target.platform} back to the configuration; the fault will then "
+        "be reverted within a minute"
     )
     return LedgerWarning("unknown-kind", orphan.mark.mac, detail, target, orphan.run)

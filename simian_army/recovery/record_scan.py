@@ -35,7 +35,7 @@ class RecordScan(Value):
         return records
 
     def not_before_heartbeats(self, now: datetime) -> datetime:
-        """Return ``now``, or the time of the latest heartbeat if that is later because the clock was set back."""
+        """Return ``now`` or the time of the latest heartbeat, whichever is later, in case the clock was set back."""
         with suppress(SimianError):  # ``read`` has already written a warning
             return max(now, self.records.latest_heartbeat() or now)
         return now
@@ -46,7 +46,7 @@ class RecordScan(Value):
         """Revert each fault that has a watchdog record but that no process is handling, and return how many.
 
         ``known`` are the faults, by run and target id, that this process is handling or that are active in the ledger.
-        ``last_seq`` was the ledger's last row when the scan began.
+        ``last_seq`` identifies the ledger's last row at the start of the scan.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -54,7 +54,7 @@ class RecordScan(Value):
         return sum(self._revert_if_orphan(record, known, last_seq) for record in records)
 
     def _revert_if_orphan(self, record: CheckedRecord, known: Collection[tuple[str, str]], last_seq: int) -> bool:
-        """Revert the fault in a watchdog record, unless it has ended or a process is handling it."""
+        """Revert the fault that a watchdog record describes, unless the fault has ended or a process is handling it."""
         held = record.held
         if held is None:
             self.orphans.warnings.write(_forged(record))
@@ -73,7 +73,7 @@ class RecordScan(Value):
         return self.orphans.revert(OrphanedFault(held.run, held.fault, held.mark, RECORD, _why(held, history)), history)
 
     def _record_revert(self, record: CheckedRecord, held: HeldFault, history: FaultHistory) -> None:
-        """Write the watchdog's revert to the ledger, then delete the record."""
+        """Record in the ledger that the watchdog reverted a fault, then delete the fault's watchdog record."""
         why = Reason(Code.BY_WATCHDOG, f"the watchdog reverted it; {_why(held, history)}")
         data = EndData(why=why, detail=record.revert_proof, fault=held.fault.kind)
         reverted = self.orphans.context.event_factory.create(
@@ -105,6 +105,6 @@ def _why(held: HeldFault, history: FaultHistory) -> str:
 def _forged(record: CheckedRecord) -> LedgerWarning:
     detail = (
         f"the watchdog record {record.name} was not written by this fleet with its current key, so it is ignored. If a "
-        f"fault is missing from `{simian('status')}`, check that fault's target. Then delete the record"
+        f"fault that you expect is missing from `{simian('status')}`, check that fault's target. Then delete the record"
     )
     return LedgerWarning("forged-record", f"{record.name}\0{record.text}", detail)

@@ -1,7 +1,7 @@
 """Find every fault that has lost its owning process, and hand it to the fault holder.
 
-Read this file first. It starts with the faults that are active in the ledger, then adds those known only from a
-watchdog record (`record_scan.py`) or from a mark on the target (`mark_scan.py`).
+Start here to understand recovery. A scan begins with the faults that are active in the ledger, then adds those known
+only from a watchdog record (`record_scan.py`) or from a mark on the target (`mark_scan.py`).
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class Recovery(Struct):
         """Wait until the ledger records the end of the faults that are about to finish.
 
         These are the faults that the last scan ended, and those whose workload has recovered. Without this wait, the
-        previous command's faults would cause the guards to deny a command that injects immediately.
+        previous command's faults would still be active in the ledger, so the guards would deny an immediate injection.
         """
         clock = self.context.clock
         ending = self._ending | {held.key for held in self.fault_holder.open() if self._has_recovered(held)}
@@ -164,7 +164,7 @@ class Recovery(Struct):
     def _scopes(
         self, open_faults: Sequence[tuple[AuditEvent, Phase]], records: Sequence[CheckedRecord]
     ) -> dict[str, frozenset[str]]:
-        """Return each platform's scopes (such as namespaces) that had faults, including scopes no longer configured."""
+        """Return the scopes, such as namespaces, that had faults on each platform, even if no longer configured."""
         now, kinds = self.context.clock.now(), self.context.kinds
         attempts = self.context.ledger.attempts(self._scopes_read_to or now - FIRST_LOOK_BACK)
         self._scopes_read_to = now - OVERLAP
@@ -179,21 +179,22 @@ class Recovery(Struct):
         return scopes_by_platform(scopes)
 
     def _take_over(self, event: AuditEvent, now: datetime, end_reason: Reason) -> AuditEvent | None:
-        """Take over the fault in an INTENDED event until its deadline, or end it immediately if ``end_reason`` is set.
+        """Take over a fault, given its INTENDED ledger event, and keep the fault active until its deadline.
 
+        If ``end_reason`` is set, end the fault immediately instead.
         Return the event that reports the takeover, or None if only the revert will be reported.
         """
         context, run = self.context, run_of(event)
         try:
             fault, deadline = fault_of(event)
         except (KeyError, TypeError, ValueError) as error:  # the other faults must still be taken over
-            detail = f"the fault in event {event.seq} cannot be read ({error!r}): check {event.target} manually"
+            detail = f"the fault in event {event.seq} cannot be read ({error!r}); check {event.target} manually"
             stuck = context.event_factory.create(Phase.STUCK, run, payload=EndData(detail=detail))
             return replace(stuck, target=event.target)
         kind = context.kinds.get(fault.kind)
         if kind is None:
             detail = (
-                f"the fault {fault.kind} is not available: install its plug-in, or add the platform "
+                f"the fault kind {fault.kind} is not available; install its plug-in, or add the platform "
                 f"{fault.target.platform} back to the configuration, then restart to revert the fault"
             )
             return context.event_factory.create(

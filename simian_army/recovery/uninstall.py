@@ -30,11 +30,11 @@ class UninstallError(SimianError):
 
 
 class Uninstaller(Value):
-    """Removes one fleet. It may be interrupted at any step and run again.
+    """Removes one fleet. The removal can be interrupted at any step and run again.
 
-    Each function in ``leftover_finders`` describes extra objects that faults left behind, and what to do with them.
-    ``reports`` are the fleet's policy reports, or None if it writes none. ``has_game_days`` is true if teams may have
-    their own GameDay objects.
+    Each function in ``leftover_finders`` returns descriptions of extra objects that faults left behind, with advice on
+    what to do with them. ``reports`` are the fleet's policy reports, or None if it writes none. ``has_game_days`` is
+    true if teams may have their own GameDay objects.
     """
 
     names: OwnNames

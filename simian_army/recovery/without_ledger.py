@@ -1,7 +1,7 @@
 """Revert faults without the ledger, using their marks and watchdog records, which are verified with the fleet key.
 
-`simian revert` does this when the ledger is unavailable, and `simian leave` always does. This module shares little with
-the rest of recovery, because it must work when the rest does not.
+`simian revert` does this when the ledger is unavailable, and `simian leave` always does. This module shares little code
+with the rest of the recovery package, because it must work even when that code fails.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ Only the ledger could show whether the fault was already reverted and the mark p
 class FoundFaults(Value):
     """The faults that were found without the ledger, and the names of their records, by run and target id.
 
-    ``doubts`` describes read failures, and old marks that need an operator's decision. ``has_old_marks`` is true if
-    there are any such marks.
+    ``doubts`` has messages about read failures and about old marks that need an operator's decision. ``has_old_marks``
+    is true if there are any such marks.
     """
 
     orphans: Mapping[tuple[str, str], OrphanedFault]
@@ -60,7 +60,7 @@ class LedgerlessRevert(Value):
     """Finds and reverts faults. It needs no ledger, lease or guard, and changes only targets and records.
 
     ``cluster_uid`` is the uid of the configured cluster. It is empty if no cluster is configured, or if the kubeconfig
-    context cannot point to the wrong one.
+    context cannot point to a different cluster.
     """
 
     platforms: Mapping[str, Platform]
@@ -72,7 +72,7 @@ class LedgerlessRevert(Value):
     def wrong_cluster(self) -> str:
         """Return a warning if we are connected to a cluster other than the configured one, or else an empty string.
 
-        Finding no faults in the wrong cluster proves nothing.
+        Finding no faults in another cluster does not prove that the configured cluster has none.
         """
         if not self.cluster_uid:
             return ""
@@ -83,7 +83,7 @@ class LedgerlessRevert(Value):
         if here.id == self.cluster_uid:
             return ""
         return (
-            f"no fault was found in {describe_cluster(here)}, but the configuration is for cluster {self.cluster_uid}: "
+            f"no fault was found in {describe_cluster(here)}, but the configuration is for cluster {self.cluster_uid}; "
             "switch the context, or correct platforms.kubernetes.cluster_uid"
         )
 
@@ -154,7 +154,7 @@ class LedgerlessRevert(Value):
             try:
                 for target, mark in platform.marked(scopes.get(name, frozenset())):
                     if mark is None:
-                        doubts.append(f"{target} has a mark that this fleet did not sign: check the target manually")
+                        doubts.append(f"{target} has a mark that this fleet did not sign; check the target manually")
                         continue
                     fault = Fault(mark.kind, target, undo=mark.undo)
                     yield OrphanedFault(run_of_mark(mark), fault, mark, MARK)
@@ -164,7 +164,7 @@ class LedgerlessRevert(Value):
     def _revert_one(self, orphan: OrphanedFault) -> RevertedFault:
         kind = self.kinds.get(orphan.fault.kind)
         if kind is None or not kind.reversible:
-            reason = f"the fault {orphan.fault.kind} is not available: install its plug-in"
+            reason = f"the fault kind {orphan.fault.kind} is not available; install its plug-in"
             return RevertedFault(orphan, Evidence(holds=False, detail=reason))
         try:
             result = verify_revert(kind, orphan.fault, kind.revert(orphan.fault, orphan.mark))

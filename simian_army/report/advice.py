@@ -32,7 +32,7 @@ def to_record_cause(run: str) -> Advice:
 
 
 def to_allow(denied: Iterable[Denied]) -> Iterator[Advice]:
-    """Yield advice for each distinct change that would allow a denied fault, as a command or a sentence."""
+    """Yield one piece of advice (a command or a sentence) for each distinct change that would allow a denied fault."""
     targets: dict[str, list[str]] = {}
     for row in denied:
         if row.change:
@@ -44,7 +44,7 @@ def to_allow(denied: Iterable[Denied]) -> Iterator[Advice]:
 
 
 def how_to_include(events: Sequence[AuditEvent]) -> list[Advice]:
-    """Return the command that explains why no target was eligible. A dry run that found targets gets no advice."""
+    """Return the command that shows why no target was eligible, or nothing for a dry run that found targets."""
     if any(event.phase is Phase.FIRED and not RunData.of(event).found for event in events):
         return [Advice("Check what the monkey selects", simian("check"))]
-    return [] if events[0].dry_run else [Advice("To see how to allow faults on a target", simian("why TARGET"))]
+    return [] if events[0].dry_run else [Advice("Find out how to allow faults on a target", simian("why TARGET"))]

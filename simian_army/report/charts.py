@@ -1,6 +1,6 @@
 """Draw probe measurements and fault durations as SVG on a shared time axis.
 
-The charts contain no text, so they can be stretched to any width. Each has a label that describes it in words.
+The charts contain no text, so they can be stretched to any width. Each has an accessible label that describes it.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Axis(Value):
     def labels(self) -> list[str]:
         """Return labels for the start, middle and end of the axis.
 
-        They include the date if the axis spans several days.
+        The labels include the date if the axis spans several days.
         """
         start, end = (datetime.fromtimestamp(moment, UTC) for moment in (self.start, self.end))
         day = "" if start.date() == end.date() else "%m-%d "
@@ -169,7 +169,7 @@ def limit_line(scale: Scale, value: float) -> Element:
 
 
 def _bad_times(samples: Sequence[Sample]) -> str:
-    """Describe when the probe failed or had no result, as a text alternative to the chart."""
+    """Describe when the probe failed or had no result, for use as the chart's alternative text."""
     parts = []
     for word, fine in (("failed", False), ("missing", None)):
         if moments := [f"{datetime.fromtimestamp(each.at, UTC):%H:%M:%S}" for each in samples if each.fine is fine]:
@@ -236,7 +236,7 @@ def _planned_end(fault: InjectedFault) -> float:
 
 
 def lasted(fault: InjectedFault) -> str:
-    """Describe when a fault was active, as a text alternative to its bar."""
+    """Describe when a fault was active, for use as the alternative text of its bar."""
     if not fault.is_held:
         seconds = fault.recovery_seconds
         recovered = "no recovery observed" if seconds is None else f"recovered after {seconds:g} s"

@@ -29,7 +29,7 @@ class Lines(Value):
 
 
 class Chart(Value):
-    """An SVG chart with the labels at the top and bottom of its y-axis, and its x-axis labels from left to right."""
+    """An SVG chart with its axis labels: the top and bottom of the y-axis, and the x-axis from left to right."""
 
     svg: Element
     highest: str
@@ -53,11 +53,14 @@ def comparison_axis(judgement: Judgement, faults: Sequence[InjectedFault]) -> Ax
 def metric_charts(
     metric: MetricResult, judgement: Judgement, faults: Sequence[InjectedFault], axis: Axis
 ) -> Iterator[Plot]:
-    """Yield a metric's chart for affected and unaffected pods or instances, then a chart of any evidence of harm."""
+    """Yield a chart of a metric for affected and unaffected pods or instances.
+
+    If there is evidence that the metric got worse, also yield a chart of that evidence over time.
+    """
     groups = {"affected": _series(metric.affected, judgement), "others": _series(metric.unaffected, judgement)}
     scale = Scale.around([sample.value for series in groups.values() for sample in series])
     svg = drawing(
-        f"{metric.name} over time, for affected and other members",
+        f"{metric.name} over time, for the affected members and the rest",
         *marked(faults, axis),
         *(curve(name, series, scale, axis) for name, series in groups.items()),
     )

@@ -1,4 +1,4 @@
-"""Write the comparison of two releases as an HTML or JSON page, with the verdict and the worst metrics first."""
+"""Write the comparison of two releases as an HTML or JSON page, starting with the verdict and the worst metrics."""
 
 from __future__ import annotations
 
@@ -73,8 +73,8 @@ class Page(Value):
     """The content of a comparison page, which is also its JSON form.
 
     - ``start``: when the first sample begins; None if the samples have no dates. ``every``: seconds between samples.
-    - ``losses``: the cumulative changes of the metrics that are charted across releases. Other metrics only have their
-      ``loss`` in ``metrics``.
+    - ``losses``: the cumulative changes of the metrics that are charted across releases. For other metrics, the only
+      cumulative figure is the ``loss`` field of their entry in ``metrics``.
     """
 
     verdict: Verdict

@@ -15,7 +15,7 @@ NAMED = 10
 NOT_APPLICABLE = "-"
 
 LEGEND = (
-    "A workload is tested if it has a passed or failed result that is not outdated. A result is outdated after "
+    "A workload counts as tested if it has a current result, passed or failed. A result becomes outdated after "
     f"{MAX_AGE.days} days, or when the workload gets a new revision."
 )
 

@@ -32,7 +32,7 @@ def read_game_day(log: GameDayLog, events: Sequence[AuditEvent], fleet: str) -> 
     """Build a game day's report from the ledger events whose run id is the game day's id.
 
     Raises:
-        LedgerError: the runs of its steps cannot be read.
+        LedgerError: the runs of the game day's steps cannot be read.
     """
     day = log.read(events[0].run)
     tries = [

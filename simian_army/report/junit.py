@@ -79,9 +79,10 @@ def write_period(report: PeriodReport) -> str:
 
 
 def write_findings(title: str, targets: Sequence[Target], findings: Sequence[Finding], at: datetime) -> str:
-    """Render conformity findings as JUnit XML, with a failed case per violated rule and a passed case per clean target.
+    """Render conformity findings as JUnit XML.
 
-    Case names include the file, because several clusters may have objects of the same name.
+    Each violated rule is a failed test case, and each target without violations is a passed test case. Case names
+    include the file, because several clusters may have objects of the same name.
     """
     broken = defaultdict[str, list[str]](list)
     wrong = set[str]()

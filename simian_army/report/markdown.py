@@ -1,4 +1,4 @@
-"""Write a report as Markdown, for a comment, a wiki or the summary of a CI job."""
+"""Write a report as Markdown, for a pull request comment, a wiki or a CI job summary."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def text(value: object) -> str:
 
 
 def _cell(value: object) -> str:
-    """Escape a value for a Markdown table cell, where a leading character cannot start a list or a heading."""
+    """Escape a value for a Markdown table cell. List and heading markers have no effect there, so they are kept."""
     return MENTION.sub("@\u2060", MARKUP.sub(r"\\\1", printable(value)))
 
 
@@ -234,7 +234,7 @@ def _problems(workload: Workload) -> Iterator[str]:
 
 
 def chart(measured: Sequence[Measurement]) -> str:
-    """Draw samples as a sparkline. Parentheses enclose the fault period, and ``x`` is a failed or missing sample."""
+    """Draw samples as a sparkline. Parentheses enclose the fault period, and ``x`` marks a failed or missing sample."""
     numbers = [sample.value for item in measured for sample in item.samples if sample.value is not None]
     highest = max([*numbers, *(item.high for item in measured if item.high is not None)], default=0.0)
     before, during, after = (

@@ -98,10 +98,11 @@ class InjectedFault(Value):
     - ``proof``: the target's verified state after the fault ended.
     - ``stopped_early``: why the fault was reverted before its deadline, if it was.
     - ``judged``: when the fault's result became known.
-    - ``planned_end``: its deadline; None for a one-time fault such as an eviction.
+    - ``planned_end``: the fault's deadline; None for a one-time fault such as an eviction.
     - ``recovery_seconds``: None if the group did not recover, or if that is unknown.
-    - ``seconds``: how long it lasted until its revert began.
-    - ``steps``: the platform's timestamped actions during the fault. ``ran_its_course``: the platform completed it.
+    - ``seconds``: how long the fault was active before its revert began.
+    - ``steps``: the platform's timestamped actions during the fault. ``ran_its_course``: true if the platform ran the
+      fault to completion.
     - ``pods``: the pod events during the fault.
     """
 
@@ -125,7 +126,7 @@ class InjectedFault(Value):
 
     @property
     def is_held(self) -> bool:
-        """True if the fault has a duration. Others, such as an eviction, happen once and leave nothing to undo."""
+        """True if the fault has a duration. One-time faults, such as evictions, leave nothing to undo."""
         return self.hold_seconds > 0
 
     @property
@@ -150,7 +151,7 @@ class MeasuredProbe(Value):
 
     @property
     def status(self) -> Status:
-        """The report status of the probe. A tolerated probe that did not hold counts as ``skipped``."""
+        """The report status of the probe. A tolerated probe that did not pass counts as ``skipped``."""
         status = STATUS_OF_RESULT[self.result]
         return "skipped" if self.is_tolerated and status != "passed" else status
 
@@ -158,7 +159,7 @@ class MeasuredProbe(Value):
 class Denied(Value):
     """A guard's denial. ``target`` is the target's name, or the number of ineligible targets.
 
-    ``change`` describes what to change so that the fault is allowed.
+    ``change`` describes the change that would allow the fault.
     """
 
     target: str
@@ -185,13 +186,13 @@ class Cause(Value):
 
 
 class Section(Value):
-    """One part of a report: a run, a game day step, or the steady state of the whole day.
+    """One part of a report: a run, a game day step, or the steady state of the whole game day.
 
     ``planned`` describes the plan, and ``summary`` the result. ``tested`` lists the workloads as they were during the
     run, and ``location`` is their cluster, account or server. ``ended`` is None while a fault is active or awaits
-    approval. If a judge ran, ``judgement`` compares affected with unaffected pods or instances. ``rollout`` is the
-    workload whose steady state was monitored after a rollout, without a fault. ``verdict`` is the result in the format
-    of the ``--json`` output.
+    approval. ``judgement`` is the comparison of affected with unaffected pods or instances, if one was made.
+    ``rollout`` is the workload whose steady state was monitored after a rollout, without a fault. ``verdict`` is the
+    result in the format of the ``--json`` output.
     """
 
     name: str
@@ -277,7 +278,7 @@ class Report(Value):
 
 
 class Problem(Value):
-    """A fault from which a workload did not recover, its causes, and the next test with the same kind of fault."""
+    """A fault from which a workload did not recover, the failure's causes, and the next test of that fault kind."""
 
     run: str
     at: datetime
@@ -318,7 +319,10 @@ class Occurrence(Value):
 
 
 class Recurrence(Value):
-    """A problem seen in several runs: a repeated ``cause``, or a workload's repeated ``failure`` with one fault."""
+    """A problem seen in several runs.
+
+    It is either a repeated ``cause``, or the repeated ``failure`` of one workload under the same kind of fault.
+    """
 
     same: Literal["cause", "failure"]
     what: str

@@ -38,7 +38,7 @@ from simian_army.results.record import RunRecord, read_record
 
 NOT_YET = "not yet"
 
-EMPTY = "This ledger is empty. If your agent runs in a cluster with its own ledger, run this command in its pod."
+EMPTY = "This ledger is empty. If your agent runs in a cluster and has its own ledger, run this command in its pod."
 
 NAMED = 10
 """The maximum number of workloads to name when listing those for which every fault was denied."""
@@ -65,9 +65,10 @@ class WorkloadTests(Struct):
     problems: list[Problem] = field(default_factory=list)
 
     def add(self, found: TestedFault, causes: tuple[Cause, ...]) -> None:
-        """Add the workload's next fault.
+        """Add the result of the workload's next fault.
 
-        The fault counts as the retest of any earlier failures with the same fault kind that have not been retested yet.
+        The fault counts as the retest of any earlier failures that involved the same fault kind and have not been
+        retested yet.
         """
         attempt, result = found.attempt, found.result
         retest = f"{attempt.at:%Y-%m-%d}: {_told(result)}"
@@ -86,7 +87,7 @@ def read_period(ledger: SqlLedger, since: datetime, until: datetime, fleet: str,
     """Build the report of all faults since ``since``, excluding dry runs, and verify the ledger rows of that period.
 
     ``cluster`` is a cluster uid, and defaults to the cluster of the latest fault. Workloads in other clusters are
-    listed separately, with their cluster.
+    listed separately, and their names include the cluster.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -130,7 +131,7 @@ def with_coverage(report: PeriodReport, coverage: Coverage) -> PeriodReport:
 
 
 def without_coverage(report: PeriodReport, error: str) -> PeriodReport:
-    """Note in a report that it may omit untested workloads, because listing them failed with ``error``."""
+    """Note in a report that it may omit untested workloads, because listing the workloads failed with ``error``."""
     summary = f"{report.summary} {sentence(f'coverage is unknown: {error}')}"
     return replace(report, status=_status(report, is_complete=False), summary=summary)
 
@@ -140,7 +141,7 @@ def _status(report: PeriodReport, *, is_complete: bool) -> Status:
 
 
 def _results(ledger: SqlLedger, since: datetime) -> Iterator[TestedFault]:
-    """Yield each fault that began at or after ``since`` with its result, oldest first."""
+    """Yield each fault that began at or after ``since``, together with its result, oldest first."""
     attempts = [attempt for attempt in ledger.attempts(since) if attempt.at >= since]
     for first in range(0, len(attempts), AT_ONCE):
         some = attempts[first : first + AT_ONCE]
@@ -193,7 +194,7 @@ def _summary(workloads: Sequence[Workload]) -> str:
     missing = {"without a recorded cause": without_cause, "not retested yet": without_retest}
     open_ends = "".join(f"; {count} {what}" for what, count in missing.items() if count)
     is_over = all(workload.status != "failed" for workload in workloads)
-    before = "No target failed its last test. Before that, " if is_over else ""
+    before = "No target failed its most recent test. Earlier, " if is_over else ""
     return f"{before}{bad} of {tests} tests failed: {names}{open_ends}."
 
 
@@ -213,7 +214,7 @@ def _always_denied(ledger: SqlLedger, since: datetime, tested: Container[str]) -
 
 
 def _unreadable(ledger: SqlLedger, since: datetime) -> str:
-    """Return a sentence that names any namespaces, regions or servers that were unreadable during a run."""
+    """Return a sentence that names the namespaces, regions or servers that a run could not read; empty if none."""
     fired = ledger.read({"phase": Phase.FIRED}, since=since, newest_first=True)
     gaps = dict.fromkeys(gap for event in fired if not event.dry_run for gap in read_record([event]).gaps)
     return f" {sentence('some runs could not read ' + join_first(list(gaps), NAMED, '; '))}" if gaps else ""
@@ -231,7 +232,7 @@ def _follow_ups(open_remedies: Sequence[Cause], came_back: Sequence[Recurrence])
 
 
 def _advice(workloads: Sequence[Workload], open_remedies: Sequence[Cause]) -> Iterator[Advice]:
-    """Yield commands to inspect and analyse the latest unexplained failure, and to mark a remedy as done."""
+    """Yield commands to inspect and analyse the latest unexplained failure, and a command to mark a remedy as done."""
     waiting = [problem for workload in workloads for problem in workload.problems if not problem.causes]
     if waiting:
         run = max(waiting, key=lambda problem: problem.at).run

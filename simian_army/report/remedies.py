@@ -35,7 +35,7 @@ def done_event(event_factory: EventFactory, run: Run, cause: Cause, reason: str)
 
 
 def is_follow_up(event: AuditEvent) -> bool:
-    """Return True if the event is an analysis or a completed remedy, which people add after a run has ended."""
+    """Return True if the event records an analysis or a completed remedy. Users add these after a run has ended."""
     return event.phase is Phase.ANALYSED or FindingData.of(event).rule == DONE
 
 
@@ -109,7 +109,7 @@ def same_failures(
 
 
 def _comparable(text: str) -> str:
-    """Normalize text for comparison by removing case, spacing and punctuation.
+    """Normalize text so that comparisons ignore case, spacing and punctuation.
 
     Symbols such as ``<`` and ``>`` remain.
     """

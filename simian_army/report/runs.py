@@ -129,7 +129,10 @@ def read_section(
 
 
 def subjects_of(event: AuditEvent) -> Sequence[Subject]:
-    """Return the workloads that a fault or rollout event tested. Events from earlier versions record only the name."""
+    """Return the workloads that were tested, according to a fault or rollout event.
+
+    Events from earlier versions record only the workload's name.
+    """
     data = AnyData.of(event)
     return data.tested or (Subject(data.group or target_name(event)),)
 
@@ -183,7 +186,7 @@ def read_probes(events: Iterable[AuditEvent], measured: Iterable[AuditEvent] = (
 
 
 def probe_check(probe: MeasuredProbe) -> CheckResult:
-    """Convert a steady-state probe's result to a ``CheckResult``: a name, a status and a reason for a report.
+    """Convert a steady-state probe's result to a ``CheckResult`` for a report.
 
     A probe with ``tolerated: true`` cannot fail a run, so its status is ``skipped`` if it did not pass.
     """
@@ -226,7 +229,10 @@ def _is_open(record: RunRecord) -> bool:
 
 
 def _tested(record: RunRecord, events: Iterable[AuditEvent]) -> Iterator[Subject]:
-    """Yield the workloads that received a fault (or would have, in a dry run), or were monitored after a rollout."""
+    """Yield the workloads that received a fault or were monitored after a rollout.
+
+    For a dry run, yield the workloads that would have received a fault.
+    """
     injected = {fault.target for fault in record.injected}
     for event in events:
         is_tested = event.phase is Phase.INTENDED and event.target in injected
@@ -305,7 +311,7 @@ def _not_injected(record: RunRecord) -> Iterator[tuple[str, str]]:
 
 
 def _by_stage(probe: MeasuredProbe, faults: Sequence[InjectedFault]) -> Iterator[Measurement]:
-    """Yield a probe's measurements, moving samples taken outside the fault period to ``before`` or ``after``."""
+    """Yield a probe's measurements, moving samples outside the fault period to the ``before`` or ``after`` stage."""
     start = min((fault.injected.timestamp() for fault in faults), default=0.0)
     end = max((fault.ended.timestamp() if fault.ended else inf for fault in faults), default=inf)
     for item in probe.measured:
@@ -346,7 +352,7 @@ def _denied(record: RunRecord) -> Iterator[Denied]:
 
 
 def _since(result: Result, probes: Sequence[MeasuredProbe], faults: Sequence[InjectedFault]) -> str:
-    """Describe when the steady state broke, if that is why the run failed; otherwise return an empty string."""
+    """Describe when the steady state was violated, if that is why the run failed; otherwise return an empty string."""
     broken = [probe for probe in probes if probe.result == "broken" and probe.reason in result.reason]
     return when_bad(broken[0], faults) if broken and result.word == "failed" else ""
 
@@ -361,7 +367,7 @@ def _advice(
     """Yield the suggested next steps, most urgent first. A run that passed usually has none."""
     phases = {event.phase for event in events}
     if Phase.STUCK in phases and not phases & {Phase.REVERTED, Phase.CLOSED}:
-        yield Advice("A fault has not been reverted. To see what remains and how to fix it", simian("status"))
+        yield Advice("A fault has not been reverted. Check what remains and how to fix it", simian("status"))
     if causes:
         yield from (Advice(remedy_text(cause)) for cause in causes if not cause.done)
         return

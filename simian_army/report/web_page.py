@@ -1,4 +1,4 @@
-"""Write a report as a self-contained HTML page without scripts. This module selects the charts for the templates."""
+"""Write a report as a self-contained HTML page without scripts. This module chooses which charts to show."""
 
 from __future__ import annotations
 
@@ -120,12 +120,15 @@ def write_period(report: PeriodReport) -> str:
 
 
 def write_coverage(fleets: Sequence[Coverage]) -> str:
-    """Return the page with the coverage table of each fleet."""
+    """Return an HTML page with each fleet's coverage table."""
     return render("coverage.html", fleets=fleets, text=coverage_text)
 
 
 def _facts(report: Report) -> Mapping[str, str]:
-    """Return the key facts at the top of a report: the plan, who started it and when, the recovery and the revert."""
+    """Return the key facts for the top of a report.
+
+    These are the plan, who started the run, when it ran, the recovery time, and whether the faults were reverted.
+    """
     faults = [fault for run in report.runs for fault in run.faults]
     return {
         "Planned": report.runs[0].planned if len(report.runs) == 1 else "",
@@ -217,7 +220,10 @@ def _probe_rows(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: Axi
 
 
 def _compared(run: Section, metrics: Sequence[MetricResult]) -> Figure | None:
-    """Return a figure of these metrics for affected and unaffected pods or instances; None if no values were stored."""
+    """Return a figure that compares affected with unaffected pods or instances on these metrics.
+
+    Return None if no values were stored.
+    """
     if not (run.judgement and metrics and (axis := comparison_axis(run.judgement, run.faults))):
         return None
     rows = [

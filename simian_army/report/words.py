@@ -117,7 +117,7 @@ def judgement_text(judgement: Judgement) -> str:
 
 
 def notable_metrics(judgement: Judgement) -> list[MetricResult]:
-    """Return the metrics that have the role ``guard`` or a status other than ``ok``, with harmed metrics first."""
+    """Return the metrics that have the role ``guard`` or a status other than ``ok``, with ``harmed`` ones first."""
     found = [metric for metric in judgement.metrics if metric.role == "guard" or metric.status != "ok"]
     return sorted(found, key=lambda metric: (metric.status != "harmed", metric.role != "guard"))
 
@@ -139,7 +139,7 @@ def result_parts(probe: MeasuredProbe) -> tuple[str, str]:
 
 
 def is_still_broken(probe: MeasuredProbe) -> bool:
-    """Return True if a probe was still failing when measurement ended and its failures are not tolerated."""
+    """Return True if a probe was still failing when measurement ended, and its failures are not tolerated."""
     return probe.result == "broken" and not probe.is_tolerated and not samples_of(probe)[-1].fine
 
 
@@ -151,12 +151,12 @@ def when_bad(probe: MeasuredProbe, faults: Sequence[InjectedFault]) -> str:
     last = samples_of(probe)[-1]
     undone = max((fault.ended.timestamp() for fault in faults if fault.ended), default=last.at)
     passed = f", {last.at - undone:.0f} s after the fault" if last.at - undone >= 1 else ""
-    now = {True: "had stopped", False: "was ongoing", None: "there was no response"}[last.fine]
-    return f"This began {began} the fault, and {now} when measurement ended{passed}."
+    now = {True: "had stopped", False: "was still ongoing", None: "there was no response"}[last.fine]
+    return f"The problem began {began} the fault, and {now} when measurement ended{passed}."
 
 
 def period_text(started: datetime | None, ended: datetime | None) -> str:
-    """Format a time range in UTC, or state that it has not started or is still running."""
+    """Format a time range in UTC, or state that the run has not started or is still running."""
     if started is None:
         return "not started"
     if ended is None:
@@ -182,7 +182,7 @@ def remedy_state(cause: Cause) -> str:
 
 
 def open_remedy_rows(causes: Iterable[Cause]) -> Iterator[tuple[str, ...]]:
-    """Yield a table row for each open remedy, sorted by owner and then oldest first.
+    """Yield a table row for each open remedy, sorted by owner and then by date, oldest first.
 
     The columns are the owner, remedy, cause, workloads, date, run and cause number.
     """

@@ -50,7 +50,10 @@ class Cell(Value):
 
 
 class Weakness(Value):
-    """A weakness or a failed fault that no later run has resolved. It stays open even if the result is outdated."""
+    """A weakness revealed by a resilience test or a fault, and not resolved by any later run.
+
+    The weakness stays open even if the result that revealed it is outdated.
+    """
 
     name: str
     test: str
@@ -64,10 +67,10 @@ class Weakness(Value):
 class WorkloadCoverage(Value):
     """One workload's row in the coverage table.
 
-    ``id`` is its group, such as ``shop/Deployment/web``, and ``name`` is the short form ``shop/web``.
+    ``id`` is the workload's group, such as ``shop/Deployment/web``, and ``name`` is the short form ``shop/web``.
 
     ``cells`` has the state of each test and fault that applies to the workload. ``monkeys`` lists the monkeys that may
-    select it.
+    select the workload.
     """
 
     id: str
@@ -90,7 +93,7 @@ class WorkloadCoverage(Value):
 
     @property
     def is_tested(self) -> bool:
-        """True if the workload has opted in and has a current result, whether it passed or failed."""
+        """True if the workload has opted in and has a current result, either a pass or a failure."""
         return self.state in TESTED
 
 
@@ -132,7 +135,7 @@ class Coverage(Value):
         return summary_text(self.tested, self.opted_in, len(self.workloads) - self.opted_in)
 
     def only(self, owner: str = "", namespace: str = "") -> Coverage:
-        """Return the coverage of one owner's workloads, or of one namespace, or both."""
+        """Return the coverage filtered by owner, by namespace, or by both."""
         rows = [row for row in self.workloads if owner in ("", *row.owners) and namespace in ("", row.namespace)]
         return replace(self, workloads=rows)
 
@@ -196,7 +199,7 @@ def _cell_of_test(past: PastTest, workload: Target, now: datetime) -> Cell:
 
 
 def _latest_conclusive(results: Sequence[PastResult]) -> PastResult | None:
-    """Return the latest result that passed or failed. If one run has both (on different pods), return the failure."""
+    """Return the latest pass or failure. If a run passed on one pod and failed on another, the failure wins."""
     conclusive = [result for result in results if result.word in TESTED]
     same_run = [result for result in conclusive if result.run == conclusive[-1].run]
     return min(same_run, key=lambda result: result.word != "failed", default=None)
@@ -212,15 +215,15 @@ def _outdated_because(test: str, result: PastResult, workload: Target, now: date
 
 
 def _changed_since(test: str, tested: Subject, workload: Target) -> str:
-    """Describe how the tested workload differs from the current one; empty if it does not, or if that is unknown."""
+    """Describe how the workload has changed since it was tested; empty if it is unchanged, or if that is unknown."""
     before, current = tested.revision, workload.facts.get(REVISION)
     # A revision number cannot be compared with a pod-template-hash, so a mixed pair falls back to the images.
     if before and current and _is_number(before) == _is_number(current) and test not in ROLLOUT_FAULTS:
-        return f"on revision {before}; the current one is {current}" if before != current else ""
+        return f"on revision {before}; the current revision is {current}" if before != current else ""
     images = workload.facts.get(IMAGES) or {}
     for container, image in (tested.images or {}).items():
         if images.get(container, image) not in (image, image.partition("@")[0]):  # a pod's image has its digest added
-            return f"with image {image}; the current one is {images[container]}"
+            return f"with image {image}; the current image is {images[container]}"
     return ""
 
 

@@ -70,7 +70,7 @@ def _reasons_text(run: RunRecord) -> str:
 
 
 def with_gaps(found: Result, run: RunRecord) -> Result:
-    """Extend a result's reason with the namespaces, regions or servers that the run could not read."""
+    """Return the result, adding to its reason the namespaces, regions or servers that the run could not read."""
     return replace(found, reason=f"{found.reason} {gaps_text(run.gaps)}") if run.gaps else found
 
 
@@ -91,7 +91,7 @@ def without_reasons(found: Result, run: RunRecord) -> Result:
 def was_refused(run: RunRecord) -> bool:
     """Return True if guards denied this run's faults, or the faults await approval.
 
-    Return False for a run without targets, because it does not show what the guards would have decided.
+    Return False for a run without targets, because such a run does not show what the guards would have decided.
     """
     return bool(_without_fault(run)) or (bool(not_eligible(run)) and not _selects_none(run))
 
@@ -133,7 +133,7 @@ def _selects_none(run: RunRecord) -> bool:
 
 
 def findings_text(states: Iterable[str]) -> str:
-    """Summarise finding states as ``2 problems, 1 untested``. A finding without a state counts as a problem."""
+    """Count findings by state, as in ``2 problems, 1 untested``. A finding without a state counts as a problem."""
     counts = Counter(STATES.get(state, "") for state in states)
     problems = f"{counts[''] or 'no'} problem{'' if counts[''] == 1 else 's'}"
     return ", ".join([problems, *unchanged_texts(counts)])

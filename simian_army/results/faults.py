@@ -60,7 +60,7 @@ Problems: TypeAlias = Iterator[tuple[str, str]]
 
 
 def _harm(fault: FaultRecord) -> Problems:
-    """Yield the harm done: a change that was not reverted, or a workload that did not recover."""
+    """Yield a problem for each sign of harm, such as an unreverted change or a workload that did not recover."""
     if fault.stuck:
         yield STUCK, f"the fault could not be reverted: {detail_of(fault.stuck)}"
     if fault.ending.is_forced:

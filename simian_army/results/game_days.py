@@ -1,4 +1,7 @@
-"""Decide the result of a game day step and of the whole day. A step may expect guards to deny its fault."""
+"""Decide the result of a game day step and of the whole game day.
+
+A step may expect the guards to deny its fault.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +56,7 @@ _WANTED = {REFUSED: "expected to be denied", ANY: "expected to be injected or de
 
 
 def step_result(run: RunRecord, expect: str) -> Result:
-    """Return a step's result, given its run's events and its expectation."""
+    """Return a step's result, given its run's events and the outcome that the step expects."""
     found, went_ahead = run_result(run), bool(run.injected or run.would_be_injected or run.reports)
     if found.word in ("failed", "inconclusive"):
         return found
@@ -71,9 +74,9 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def _why_no_proof(run: RunRecord) -> str:
-    """Check that a run injected nothing because guards other than a halt denied its fault.
+    """Return why a run does not show that the guards deny its fault, or an empty string if it does.
 
-    Return an empty string if so. Otherwise, return why the run is not evidence of a denial.
+    The run must have injected nothing because guards denied its fault. A denial due only to a halt does not count.
     """
     if not was_refused(run):
         return "no guard denied it"
@@ -93,7 +96,10 @@ def was_stopped_on_purpose(run: RunRecord) -> bool:
 
 
 def step_ending(number: int, state: str, run: RunRecord) -> str:
-    """Describe why a step ended its game day. A deliberate stop counts as a failure only if the step also failed."""
+    """Describe why a step ended its game day.
+
+    A step that was stopped deliberately is described as stopped, unless it also failed.
+    """
     is_stop = WORDS.get(state, "failed") != "failed" and was_stopped_on_purpose(run)
     return f"step {number} {'was stopped' if is_stop else 'did not go as expected'}"
 

@@ -1,4 +1,4 @@
-"""Read each workload's latest results from the ledger, and the latest reasons why guards denied faults on it."""
+"""Read from the ledger each workload's latest results, and the latest reasons why guards denied its faults."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Denial(Value):
 def read_fault_results(
     ledger: SqlLedger, cluster: str, *, embedded: bool
 ) -> Mapping[str, Mapping[str, Sequence[PastResult]]]:
-    """Return the latest passed, failed and inconclusive result by workload and fault kind, oldest first.
+    """Return the latest passed, failed and inconclusive results, oldest first, by workload and fault kind.
 
     Results from clusters other than ``cluster`` (a uid) do not count, and results from embedded and real platforms are
     never mixed.

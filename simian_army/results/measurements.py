@@ -1,7 +1,7 @@
 """The types that describe a run's steady state: its probes' measurements, and whether the steady state held.
 
-The ledger stores both for reports: each ``Measurement`` in a MEASURED event, and the ``Conclusion`` in the final
-CONCLUDED event.
+Both are stored in the ledger for use in reports: each ``Measurement`` in a MEASURED event, and the ``Conclusion`` in
+the final CONCLUDED event.
 """
 
 from __future__ import annotations
@@ -44,11 +44,11 @@ class Answer(Value):
     """A probe's current result: one sample, plus the fields common to all of its samples (see ``Measurement``).
 
     - ``detail``: a description of the result.
-    - ``grace``: the probe may fail during a fault, but must pass within this many seconds after the fault ends. If
-      None, the probe must always pass.
+    - ``grace``: if set, the probe may fail during a fault, but must pass within this many seconds after the fault ends.
+      If None, the probe must always pass.
     - ``delay``: the maximum age of the probe's values, in seconds.
     - ``requests``: the requests that the sample summarises.
-    - ``age``: how many seconds ago the request that determined the result was sent.
+    - ``age``: the seconds since the request that determined the result was sent.
     """
 
     probe: str
@@ -70,7 +70,7 @@ Measure: TypeAlias = Callable[[Sequence[Target]], Sequence[Answer]]
 
 
 class Measurement(Value):
-    """A probe's samples in one stage of a run. A long stage has several measurements, in order.
+    """A probe's samples in one stage of a run. A long stage is split into consecutive measurements.
 
     - ``probe``: the probe's display name, such as ``http https://shop.example/health``.
     - ``limit``: the expected value in words, such as ``at most 500 ms``. ``low``, ``high``: the numeric bounds, if any.
@@ -101,7 +101,7 @@ class ProbeConclusion(Value):
 
 
 class Conclusion(Value):
-    """A run's steady-state result: ``held``, ``broken``, or ``inconclusive`` if it is unknown.
+    """A run's steady-state result: ``held``, ``broken``, or ``inconclusive`` if neither could be established.
 
     - ``probes``: the result of each probe.
     - ``judge``: the comparison of affected and unaffected pods or instances, if any, as the fields of a ``Judgement``

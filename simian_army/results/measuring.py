@@ -55,9 +55,10 @@ class ProbeRecord(Struct):
     ``broken`` describes the first failure, and ``unknown`` the first missing result. Both consider only results that
     count against the steady state.
 
-    ``unsaved`` has the samples that are not in the ledger yet, with the description of the last failed result, or else
-    the last missing one. ``unsaved_requests`` are the requests behind them. ``bad_in_a_row`` counts the failures since
-    the last pass. ``was_late`` is True if the probe failed during its grace period.
+    ``unsaved`` has the samples that are not in the ledger yet, with the description of the last failed result (or the
+    last missing one, if none failed). ``unsaved_requests`` are the requests that those samples summarise.
+    ``bad_in_a_row`` counts the failures since the last pass. ``was_late`` is True if the probe failed during its grace
+    period.
     """
 
     latest: Answer
@@ -115,13 +116,13 @@ class ProbeRecord(Struct):
 class SteadyStateRecord(Struct):
     """The results of all probes in one run, or in one game day step.
 
-    ``measure`` runs the probes, ``about`` is added to each event's data, and ``comparison`` is the judge's comparison.
-    ``streams`` send the HTTP probes' requests from the baseline onwards. No baseline is measured when the immune system
-    monitors a rollout.
+    ``measure`` runs the probes, ``about`` is added to each event's data, and ``comparison`` compares affected with
+    unaffected pods or instances. ``streams`` send the HTTP probes' requests from the baseline onwards. No baseline is
+    measured when the immune system monitors a rollout.
 
-    ``causes`` maps each stream to the ids of the targets whose faults affect it, and covers only streams that go to a
-    workload's own Service. If such a stream breaks the steady state, only those faults are reverted and marked as
-    failed.
+    ``causes`` maps each stream to the ids of the targets whose faults affect it, and covers only streams that send
+    requests to a workload's own Service. If such a stream breaks the steady state, only those faults are reverted and
+    marked as failed.
     """
 
     run: Run
@@ -175,14 +176,14 @@ class SteadyStateRecord(Struct):
         return gaps
 
     def drop_traffic(self, target: Target) -> None:
-        """Stop sending requests to Services that only this target's fault would have affected, had it been injected."""
+        """Stop sending requests to Services that were measured only for this target, whose fault was not injected."""
         for name, causes in list(self.causes.items()):
             self.causes[name] = causes - {target.id}
             if causes == {target.id}:
                 self.streams.pop(name).close()
 
     def broken_traffic(self) -> dict[str, Reason]:
-        """Return the reason to end each fault whose Service has failing requests, keyed by target id."""
+        """Return, by target id, the reason to end each fault that affects a Service whose requests are failing."""
         broken = {name: record.broken for name, record in self._probes().items() if record.broken}
         return {id_: broken_steady_state(why) for name, why in broken.items() for id_ in self.causes.get(name, ())}
 
@@ -195,7 +196,7 @@ class SteadyStateRecord(Struct):
         return {name: record for name, record in list(self.probes.items()) if is_relevant(self.causes.get(name))}
 
     def speed_up(self) -> None:
-        """Switch all HTTP probes to their high request rate, as needed after an injection or revert. Does not block."""
+        """Switch all HTTP probes to their high request rate, for use after an injection or revert. Does not block."""
         for stream in list(self.streams.values()):
             stream.speed_up(AFTER)
 
@@ -228,7 +229,11 @@ class SteadyStateRecord(Struct):
         self.probes.setdefault(answer.probe, ProbeRecord(answer)).add(stage, answer, excused=excused)
 
     def is_settled(self, passed: float) -> bool:
-        """Return True if measuring can stop. ``passed`` is the number of seconds since the last fault ended."""
+        """Return True if measuring can stop.
+
+        ``passed`` is the number of seconds since the last fault ended. If none of the faults has a duration, it is
+        counted from the last injection.
+        """
         probes = self._probes().values()
         delay = max((record.latest.delay for record in probes), default=0.0)
         streams = list(self.streams.values())
@@ -292,7 +297,7 @@ class SteadyStateRecord(Struct):
         if any(stream.totals().failed for stream in self.streams.values()) and is_good:
             reason = "only isolated requests failed"
         if late := [name for name in found if self.probes[name].was_late]:
-            reason = f"{tolerated}; failed only within the allowed recovery time: {', '.join(late)}"
+            reason = f"{tolerated}; these probes failed only within the allowed recovery time: {', '.join(late)}"
         judge_reason = [found[JUDGE].reason] if judgement else []  # it may name a metric that got worse
         return Conclusion("held", "; ".join([reason, *judge_reason]), tuple(found.values()), judgement)
 

@@ -65,17 +65,17 @@ def result(word: Word, reason: str, state: str = "", later: Sequence[str] = ()) 
 
 
 def was_stopped(verdict: Mapping[str, Any]) -> bool:
-    """Return True if a result in the form of ``Result.as_json`` belongs to a stopped game day or step."""
+    """Return True if a result, as serialized by ``Result.as_json``, belongs to a stopped game day or step."""
     return verdict.get("exit_code") == INTERRUPTED
 
 
 def worst(results: Iterable[Result]) -> Result | None:
-    """Return the worst result, or the first of them if there is a tie. None if there are no results."""
+    """Return the worst result (the first one, if there is a tie), or None if there are no results."""
     return min(results, key=lambda each: list(EXIT_CODES).index(each.word), default=None)
 
 
 def with_left(found: Result, count: int) -> Result:
-    """Turn a command's result into a failure if the command leaves faults unreverted. ``count`` is their number."""
+    """Turn a command's result into a failure if ``count``, the number of faults left unreverted, is not zero."""
     if not count or found.word == "failed":
         return found
     left = f"{count} fault{'s have' if count > 1 else ' has'} not been reverted yet."

@@ -91,8 +91,8 @@ def check_ready(  # noqa: PLR0913 - the options are keyword-only
     """Return whether a workload, or a whole namespace, may be released. This is read-only and never raises.
 
     If the name matches several workloads, all of them are checked. A name that does not appear in the ledger may be
-    misspelled, so it is reported as ready only if ``allow_new`` is true. If ``cluster`` (a uid) is given, faults in
-    other clusters do not count.
+    misspelled, so such a name is reported as ready only if ``allow_new`` is true. If ``cluster`` (a uid) is given,
+    faults in other clusters do not count.
     """
     name = one_line(name, LONGEST_NAME)
     try:
@@ -111,9 +111,9 @@ def unresolved_failures(
 ) -> list[ReleaseWait]:
     """Return the unresolved failures of these tests: those not analysed yet, and those whose fault is stuck.
 
-    Each test is a ``(monkey, target name)`` pair. If the pair names a target, a failure on that target counts in a
-    run of any monkey. Otherwise, any failure in the monkey's runs counts. Failures outside ``cluster`` (a uid, if one
-    is configured) do not count.
+    Each test is a ``(monkey, target name)`` pair. If the pair names a target, any failure on that target counts,
+    whichever monkey ran the test. Otherwise, any failure in the monkey's runs counts. Failures outside ``cluster`` (a
+    uid, if one is configured) do not count.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -156,9 +156,9 @@ def _decide(  # noqa: PLR0913 - as above
     meant = _miswritten(name, (group for wait in all_waits for group in wait.groups))
     why = f"the ledger has no record of an opt-in or a recent fault for this name{_hint(name, opted_in)}"
     if allow_new and not meant:
-        reason = f"{name} counts as ready only because of --allow-new (over HTTP: ?allow_new=true): {why}"
+        reason = f"{name} counts as ready only because of --allow-new (or ?allow_new=true over HTTP): {why}"
         return Readiness(name, "ready", reason, checked=checked, known=False)
-    how = "If the workload is new or is not tested with faults, pass --allow-new (over HTTP: ?allow_new=true)"
+    how = "If the workload is new or is not tested with faults, pass --allow-new (or ?allow_new=true over HTTP)"
     why = f"this name is not in the ledger; did you mean {meant}, which is not ready?" if meant else f"{why} {how}"
     return replace(unknown(name, why), checked=checked, known=False)
 
@@ -222,7 +222,7 @@ def _had_fault(ledger: SqlLedger, name: str, cluster: str, after: int) -> bool:
 
 
 def _hint(name: str, groups: Iterable[str]) -> str:
-    """Return the end of the sentence about an unknown name, with a suggestion if there is one."""
+    """Return the end of the message about an unknown name, suggesting a similar name if there is one."""
     targets = [_as_target(group) for group in groups]
     names = {each for target in targets for each in (f"{target.scope}/{target.name}", target.scope)}
     similar = suggest(name.partition(" ")[2] or name, sorted(names), similarity=0.8)

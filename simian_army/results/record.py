@@ -57,12 +57,12 @@ UNDONE = "another user or controller undid the fault"
 class FaultRecord(Struct):
     """One fault of a run, with the events that determine its result.
 
-    - ``group``: its target's workload, if any. ``effect``: the latest observation of its effect.
-    - ``end``: the event that ended it. ``stuck``: the first event that reports it as stuck.
+    - ``group``: the target's workload, if any. ``effect``: the latest observation of the fault's effect.
+    - ``end``: the event that ended the fault. ``stuck``: the first event that reports the fault as stuck.
     - ``judged``: the first outcome. ``harm``: a failed outcome that was recorded after a better one.
     - ``later``: the event that ended the fault, if the fault ended after its outcome was known.
-    - ``recovery_limit``: how long its groups may take to recover.
-    - ``report``, ``activity``: for resilience tests, the results so far and what is happening now.
+    - ``recovery_limit``: the time limit for the affected groups to recover.
+    - ``report``, ``activity``: for resilience tests, the results so far and the current activity.
     """
 
     target: str
@@ -108,13 +108,16 @@ class FaultRecord(Struct):
 
     @property
     def end_phase(self) -> str:
-        """The phase of the event that ended the fault. Without such an event, ``stuck`` for a stuck fault, or empty."""
+        """The phase of the event that ended the fault.
+
+        If the fault has not ended, this is ``stuck`` for a stuck fault, and empty otherwise.
+        """
         last = self.end or self.stuck
         return str(last.phase) if last else ""
 
     @property
     def ended(self) -> datetime | None:
-        """The time at which the fault ended, or else was first reported as stuck; None if neither has happened."""
+        """When the fault ended or, if it has not ended, when it was first reported as stuck; otherwise None."""
         last = self.end or self.stuck
         return last.at if last else None
 
@@ -167,15 +170,15 @@ class FaultRecord(Struct):
 class RunRecord(Struct):
     """The state of one run, built from its events.
 
-    - ``began``: its start time. ``all_injected``: true if it will inject no more faults. ``error``: why it could not
-      run.
+    - ``began``: the run's start time. ``all_injected``: true if the run will inject no more faults.
+    - ``error``: why the run could not be carried out.
     - ``would_be_injected``: the names of the targets that would get a fault if this were not a dry run.
-    - ``pending``: the name and approval command of each target whose fault awaits approval, by id.
-    - ``fired``: the data of its first event. ``summary``: the data of its last event, including the denials.
+    - ``pending``: the name and approval command of each target whose fault awaits approval, by target id.
+    - ``fired``: the data of the run's first event. ``summary``: the data of its last event, including the denials.
     - ``withdrawn``: the name and reason of each fault that was denied just before its injection. ``late_verdicts``: the
       guards' verdicts on those faults.
     - ``measured``: its steady-state measurements, in the form that ``measurements_in`` reads.
-    - ``unmeasured``: why the clients of some workloads were not measured, although ``traffic`` is on.
+    - ``unmeasured``: why the clients of some workloads were not measured, although ``traffic`` is enabled.
     - ``is_part``: true if the run is part of a game day, and its requests are counted in the game day's steady state.
     - ``reports``: true if the monkey is read-only. ``findings``: the findings of the monkey or of the immune system.
     """

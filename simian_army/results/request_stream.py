@@ -1,4 +1,7 @@
-"""Send a probe's requests during a run: at a high rate after injections and reverts, and otherwise once per sample."""
+"""Send a probe's requests during a run.
+
+Requests are sent at a high rate after injections and reverts, and once per sample at other times.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ _OVERDUE = 1.0  # seconds past the timeout after which a request is abandoned: a
 
 
 class Response(Value):
-    """The result of one request. ``fine`` is None if it could not be sent; ``took`` is in milliseconds."""
+    """The result of one request. ``fine`` is None if the request could not be sent; ``took`` is in milliseconds."""
 
     fine: bool | None
     detail: str = ""
@@ -57,10 +60,10 @@ class RequestSource(Value):
 
 @runtime_checkable
 class SendsRequests(Protocol):
-    """A steady state whose probes may include HTTP requests."""
+    """A steady state that may include HTTP probes."""
 
     def split(self) -> tuple[Measure, Sequence[RequestSource]]:
-        """Return a steady state without the HTTP probes, and the request source of each HTTP probe."""
+        """Return a function that runs all but the HTTP probes, and the request source of each HTTP probe."""
         ...
 
 
@@ -104,7 +107,7 @@ class RequestStream(Struct):
     def measure_baseline(self, seconds: float) -> Answer | None:
         """Send requests at the high rate for ``seconds`` before the fault, and summarise the responses.
 
-        Return None if no request was sent, or all were rate-limited.
+        Return None if no request was sent, or if all requests were rate-limited.
         """
         self._fast_until = self.clock.monotonic() + seconds
         self._send_on_schedule()
@@ -129,7 +132,7 @@ class RequestStream(Struct):
     def sample(self) -> Answer | None:
         """Summarise the responses since the last sample. At the low rate, first send one request and wait for it.
 
-        Return None if there are no new responses, or all were rate-limited.
+        Return None if there are no new responses, or if all requests were rate-limited.
         """
         is_slow = not self.is_busy
         if is_slow:

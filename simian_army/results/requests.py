@@ -30,7 +30,7 @@ class Percentiles(Value):
 
 
 class RequestTotals(Value):
-    """The requests that one probe sent from the injection to the verdict.
+    """The requests that one probe sent between the injection and the verdict.
 
     - ``group``: the workload whose Service received the requests; empty for a configured URL.
     - ``first_failure``, ``last_failure``: when the first and last failed requests were sent, as Unix times.
@@ -93,8 +93,8 @@ def evidence_text(totals: Sequence[RequestTotals]) -> str:
 def requests_to(group: str, totals: Iterable[RequestTotals], *, is_alone: bool) -> tuple[int, tuple[str, ...]]:
     """Return how many requests were sent to a workload, and the names of any configured probes that sent them.
 
-    Requests to the workload's own Service take precedence. It is unknown which workloads serve a configured URL, so
-    those requests count only if the run affected no other workload (``is_alone``).
+    Requests to the workload's own Service take precedence. The workloads behind a configured URL are unknown, so
+    requests to such a URL count only if the run affected no other workload (``is_alone``).
     """
     deciding = [each for each in totals if each.unit == "requests" and each.sent and not each.tolerated]
     if own := sum(each.sent for each in deciding if each.group == group):

@@ -49,7 +49,7 @@ class PastTest(Value):
 
 
 class OpenWeakness(Value):
-    """A weakness that no later test has ruled out. ``found`` is the latest test that showed it."""
+    """A weakness that no later test has ruled out. ``found`` is the latest test that revealed it."""
 
     weakness: Weakness
     found: PastTest
@@ -60,7 +60,8 @@ class WorkloadTests(Struct):
 
     - ``latest``: for each test title, the latest test that passed or failed, or else the latest attempt.
     - ``weaknesses``: the weaknesses, including exempt ones, keyed by test title and weakness id.
-    - ``last_run``, ``last_revision``: when it was last tested and at which revision, whatever the result.
+    - ``last_run``, ``last_revision``: when the workload was last tested and at which revision, regardless of the
+      result.
     """
 
     latest: dict[str, PastTest] = field(default_factory=dict)

@@ -49,10 +49,11 @@ UNCOMPARED = Reason(
 class MeasuredRun(Struct):
     """A run whose steady state is being measured. Times are monotonic seconds.
 
-    - ``targets``: its faults' targets, by id. ``outcomes``: the JUDGED events that are delayed until the conclusion.
+    - ``targets``: the targets of the run's faults, by id. ``outcomes``: the JUDGED events that are delayed until the
+      conclusion.
     - ``ended``: when the run's last fault ended; None while a fault is active.
     - ``struck``: when the last one-time fault happened; None if any fault has a duration, in which case ``ended`` is
-      used.
+      used instead.
     - ``taken_over``: true if an earlier process measured the first part of the run.
     """
 
@@ -72,9 +73,10 @@ class MeasureContext:
     """The dependencies needed to measure whether a run did harm.
 
     - ``kinds``: the fault kinds by name.
-    - ``recovery_limit``: how long the affected groups may take to recover.
-    - ``steady_states``: the probe function of each monkey that has a steady state, by name.
-    - ``comparisons``: a factory for a new run's comparison, for each monkey that has a judge, by name.
+    - ``recovery_limit``: the time limit for the affected groups to recover.
+    - ``steady_states``: the probe function of each monkey with steady-state probes configured, by monkey name.
+    - ``comparisons``: for each monkey with a judge configured, a function that creates a run's comparison, by monkey
+      name.
     - ``find_traffic``: takes a fault's target and blast radius, and returns where to send requests or why none can be
       sent.
     """
@@ -90,10 +92,11 @@ class MeasureContext:
 
 
 class RunMeasurements(Struct):
-    """Measures the steady states of all runs that have one.
+    """Measures the steady state of each run that has probes, a judge or ``traffic`` configured.
 
     - ``write`` writes events. ``revert_faults`` reverts a run's faults for the given reason.
-    - ``is_open`` returns whether a run has an active fault, and ``is_judged`` whether all of its outcomes are known.
+    - ``is_open`` returns whether a run has an active fault, and ``is_judged`` whether all of the run's outcomes are
+      known.
     """
 
     context: MeasureContext
@@ -147,7 +150,7 @@ class RunMeasurements(Struct):
     def _add_traffic(self, record: SteadyStateRecord, target: Target, others: Sequence[Target]) -> Reason:
         """Start sending requests to the workloads that a fault affects.
 
-        Return a reason not to inject the fault if an earlier fault has already broken one of these workloads.
+        If an earlier fault has already broken one of these workloads, return the reason not to inject this fault.
         """
         found = list(self.context.find_traffic([target, *others]))
         gaps = [each for each in found if isinstance(each, Reason)]
@@ -166,7 +169,7 @@ class RunMeasurements(Struct):
                 self._runs.pop(run.record.run.id, None)
 
     def speed_up(self, run_id: str) -> None:
-        """Switch a run's HTTP probes to their high request rate, as needed after an injection or revert.
+        """Switch a run's HTTP probes to their high request rate, for use after an injection or revert.
 
         Does not block.
         """
@@ -203,7 +206,7 @@ class RunMeasurements(Struct):
     def follow(self, run_id: str, target: Target, happened: float | None = None) -> None:
         """Keep measuring until some time after the fault on this target has ended.
 
-        For a one-time fault such as an eviction, ``happened`` is when it occurred, in monotonic seconds.
+        For a one-time fault such as an eviction, ``happened`` is when the fault occurred, in monotonic seconds.
         """
         with self._lock:
             if run := self._runs.get(run_id):
@@ -237,7 +240,7 @@ class RunMeasurements(Struct):
             return {(run_id, target) for run_id, run in self._runs.items() for target in run.outcomes}
 
     def pending(self, run: str = "") -> int:
-        """Return the number of runs that are not concluded yet, counting only ``run`` if it is given."""
+        """Return the number of runs that have not been concluded yet. If ``run`` is given, count only that run."""
         with self._lock:
             return sum(run in ("", run_id) and bool(found.targets) for run_id, found in self._runs.items())
 
@@ -274,7 +277,7 @@ class RunMeasurements(Struct):
             run.measuring = False
 
     def close(self) -> None:
-        """Save all samples, and conclude the runs whose faults all have an outcome.
+        """Save all samples, and conclude each run in which every fault has an outcome.
 
         The remaining runs are left to the process that takes over their faults.
         """
@@ -310,7 +313,7 @@ class RunMeasurements(Struct):
 
 
 def _ask_nothing(_targets: Sequence[Target]) -> Sequence[Answer]:
-    """Return no results. This is the probe function of a monkey that has only a judge."""
+    """Return no results. This stands in for the probe function of a monkey without steady-state probes."""
     return ()
 
 
@@ -324,7 +327,7 @@ def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Con
         for item in earlier
         if item.stage != "before" and not item.tolerated and any(sample.fine is False for sample in item.samples)
     }
-    reason = "the measuring process exited, and another process took over"
+    reason = "the process that was taking measurements exited, and another process took over"
     if not conclusion.probes and any(item.probe == JUDGE for item in earlier):  # the monkey has only a judge
         reason = "another process started comparing the groups, but exited before it had a result"
     lost = {item.probe for item in earlier} - {probe.probe for probe in conclusion.probes}

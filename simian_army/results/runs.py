@@ -64,12 +64,12 @@ def _tests_result(run: RunRecord) -> Result:
 
 
 def _untested_result(run: RunRecord) -> Result:
-    """Return the result of a run that injected nothing: a dry run, a read-only monkey, or a denial."""
+    """Return the result of a run that injected nothing: a dry run, a read-only monkey's run, or a denied run."""
     denied = denials_text(run)
     if run.planned_tests:
         names = join_first([report.name for report in run.planned_tests], NAMED)
         dry_run = result(
-            "not tested", f"dry run: nothing was created. Set dry_run: false, or omit --dry-run, to test {names}"
+            "not tested", f"dry run: nothing was created. To test {names}, set `dry_run: false` or omit --dry-run"
         )
         return replace(dry_run, exit_code=0)
     if run.would_be_injected:
@@ -86,7 +86,7 @@ def _untested_result(run: RunRecord) -> Result:
 
 
 def steady_state_result(conclusion: Conclusion | None) -> list[Result]:
-    """Return a one-item list with the result of a broken or inconclusive steady state; otherwise an empty list."""
+    """Return a list containing the result if the steady state is broken or inconclusive, or else an empty list."""
     if conclusion is None or conclusion.result == "held":
         return []
     if conclusion.result == "broken":
@@ -131,7 +131,7 @@ def _success(run: RunRecord) -> str:
 
 
 def _with_unmeasured(found: Result, run: RunRecord) -> Result:
-    """Extend a result's reason to explain why some Services got no requests although ``traffic`` is enabled."""
+    """Extend a result's reason to explain why some Services received no requests even though ``traffic`` is enabled."""
     reasons = join_first(list(dict.fromkeys(reason.text for reason in run.unmeasured)), NAMED, "; ")
     if not (reasons and run.injected):
         return found

@@ -1,4 +1,6 @@
-"""Limit how many targets a monkey selects, in stages: up one stage after passing runs, and down one after a failure.
+"""Limit how many targets a monkey selects, and raise that limit in stages.
+
+A monkey moves up one stage after enough consecutive passing runs, and down one stage after a failure.
 
 A monkey's stage is derived from the ledger without reading all of the monkey's runs. After enough consecutive passes a
 monkey always reaches the last stage, and it stays there until a run fails. So the stage depends only on the runs around
@@ -38,7 +40,7 @@ class RunOutcome(NamedTuple):
 
 
 class StagePosition(Value):
-    """A monkey's stage (from 0), its consecutive passing runs at that stage, and the reason for the last change."""
+    """A monkey's stage (from 0), its count of consecutive passes at that stage, and why the stage last changed."""
 
     stage: int
     clean_runs: int
@@ -87,7 +89,7 @@ class Exposure(Value):
         return want if self.limit is None else min(want, self.limit)
 
     def as_json(self) -> dict[str, object] | None:
-        """Return the target limit and its stage as event data; None if there is no limit."""
+        """Return the target limit and its stage as event data, or None if there is no limit."""
         return (
             None if self.limit is None else {"stage": self.stage, "of": self.of, "limit": self.limit, "why": self.why}
         )
@@ -106,7 +108,7 @@ def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Ex
         if is_last
         else f"the next stage needs {stages.widen_after} consecutive passes ({position.clean_runs} so far)"
     )
-    why = f"{amount} is allowed, {position.why}; {wider}"
+    why = f"{amount} is allowed ({position.why}); {wider}"
     return Exposure(amount.at_most(eligible), position.stage + 1, stage_count, why)
 
 
@@ -114,8 +116,8 @@ def run_outcomes(judged: Sequence[AuditEvent], pending: Collection[str]) -> list
     """Return the outcome of each run, in the order in which the outcomes became known.
 
     A run fails as soon as one of its faults fails. It is clean once all of its faults have passed, which cannot be
-    known while it is ``pending``. Runs with an inconclusive fault are omitted, unless they failed. ``judged`` are the
-    JUDGED events, and ``pending`` are run ids.
+    known while the run is in ``pending``. Runs with an inconclusive fault are omitted, unless they failed. ``judged``
+    holds the JUDGED events, and ``pending`` holds run IDs.
     """
     bad: dict[str, int] = {}
     clean: dict[str, int] = {}
@@ -194,7 +196,7 @@ class DecidingRuns(Struct):
     _outcomes: dict[int, AuditEvent] = field(default_factory=dict)  # of all faults of these runs, by row
 
     def results(self, pending: Collection[str]) -> Sequence[RunOutcome]:
-        """Return the runs' outcomes in order. ``pending`` are the runs with a fault that has no outcome yet."""
+        """Return the runs' outcomes in order. ``pending`` lists the runs with a fault that has no outcome yet."""
         if self._rows is None:
             newest = self.ledger.last_seq()  # read first, so that any later bad outcome is in a newer row
             self._last_bad, self._read_to = self.ledger.last_bad_outcome(self.entry), newest
@@ -212,7 +214,10 @@ class DecidingRuns(Struct):
         return rows
 
     def _read(self, after: int, to: int | None = None) -> Collection[int]:
-        """Cache all outcomes of each run that has an outcome in this range of rows, and return their row numbers."""
+        """Cache all outcomes of each run that has an outcome in this range of rows.
+
+        Return the row numbers of those outcomes.
+        """
         outcomes = {event.seq: event for event in self.ledger.outcomes(self.entry, after=after, to=to)}
         self._outcomes |= outcomes
         return outcomes.keys()

@@ -1,4 +1,4 @@
-"""Read from the ledger the conditions that block releases: unfinished faults, and failed runs without an analysis."""
+"""Query the ledger for conditions that block releases: unfinished faults, and failed runs without an analysis."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ REASONS: dict[State, str] = {
     "failed": "run {run} is waiting for analysis, because {fault} failed at {time}: {detail}",
 }
 
-ANALYSE = "To unblock releases (even the release of a fix), record the cause and remedy", "analyse {}"
+ANALYSE = "To unblock releases (including one that fixes the problem), record the cause and remedy", "analyse {}"
 NEXT_STEPS: dict[State, tuple[str, str]] = {
     "held": ("Wait until the fault ends, or end the test now", "revert {}"),
     "stuck": (
@@ -37,7 +37,10 @@ NEXT_STEPS: dict[State, tuple[str, str]] = {
         "revert {} --force --reason TEXT",
     ),
     "recorded": ("To revert the fault and verify the result", "revert {}"),
-    "recovering": ("Wait for the result. Only a running agent can observe the recovery. To check for one", "status"),
+    "recovering": (
+        "Wait for the result. Only a running agent can observe the recovery. To check whether an agent is running",
+        "status",
+    ),
     "unchecked": ANALYSE,
     "failed": ANALYSE,
 }
@@ -60,7 +63,7 @@ class ReleaseWait(Value):
 
     @property
     def reason(self) -> str:
-        """The reason for the wait, as a sentence that refers to the workload as ``it``."""
+        """The reason why the release must wait, as a sentence that refers to the workload as ``it``."""
         fault, time = f"{self.kind or 'a fault'} on {self.target}", f"{self.time:%Y-%m-%d %H:%M:%S} UTC"
         return REASONS[self.state].format(fault=fault, run=self.run, time=time, detail=self.detail)
 
@@ -75,13 +78,13 @@ class ReleaseWait(Value):
         return simian(NEXT_STEPS[self.state][1], self.run)
 
     def as_json(self) -> dict[str, Any]:
-        """Return the wait for JSON output."""
+        """Return this release blocker as a dictionary for JSON output."""
         about = {"state": self.state, "run": self.run, "fault": self.kind, "target": str(self.target)}
         return {**about, "time": self.time.isoformat(), "reason": self.reason, "command": self.command}
 
 
 def read_waits(ledger: SqlLedger, recorded: Iterable[HeldFault], now: datetime, cluster: str = "") -> list[ReleaseWait]:
-    """Return every condition that blocks a release. ``recorded`` are the faults in the watchdog's records.
+    """Return every condition that blocks a release. ``recorded`` holds the faults from the watchdog's records.
 
     Dry runs never block a release. If ``cluster`` (a uid) is given, neither do faults in other clusters.
 
@@ -107,13 +110,13 @@ def read_waits(ledger: SqlLedger, recorded: Iterable[HeldFault], now: datetime, 
 
 
 def groups_in(intent: AuditEvent) -> tuple[str, ...]:
-    """Return the group of an INTENDED event's target, and the groups in its blast radius."""
+    """Return the target's group and the groups in the fault's blast radius, as recorded in an INTENDED event."""
     data = IntentData.of(intent)
     return _distinct(data.group, *data.reached, *data.undisturbed)
 
 
 def target_in(intent: AuditEvent) -> Target:
-    """Return an INTENDED event's target, with only its identifying fields set."""
+    """Return the target recorded in an INTENDED event, with only its identifying fields set."""
     return _target(intent.target, target_name(intent), IntentData.of(intent).scope)
 
 
@@ -131,7 +134,7 @@ def _of_record(held: HeldFault) -> ReleaseWait:
 def _recovering(
     ledger: SqlLedger, faults: Sequence[tuple[AuditEvent, AuditEvent | None]], now: datetime
 ) -> Iterator[ReleaseWait]:
-    """Yield a release blocker for each fault that has no outcome yet. ``faults`` are pairs of intent and end events.
+    """Yield a release blocker for each fault that has no outcome yet. ``faults`` holds (intent, end) event pairs.
 
     An outcome may never be recorded, for example if a pod never comes back or no agent is running. Therefore, once the
     recovery limit has passed, analysing the run unblocks the release. Without this rule, a fix for the problem could
@@ -151,8 +154,8 @@ def _recovering(
 def _failed(ledger: SqlLedger, now: datetime) -> Iterator[ReleaseWait]:
     """Yield a release blocker for each failed fault whose run has not been analysed.
 
-    If specific groups crashed or did not recover, the others in the blast radius are not blocked. Any other harm, such
-    as a broken steady state, cannot be attributed to one group, so all of them are blocked.
+    If specific groups crashed or did not recover, the other groups in the blast radius are not blocked. Any other harm,
+    such as a broken steady state, cannot be attributed to one group, so all affected groups are blocked.
     """
     for attempt in ledger.attempts(now):
         if stop := attempt.stopped:

@@ -40,7 +40,10 @@ def read_connections(folder: Path) -> list[Connection]:
 
 
 def _connection(row: list[str]) -> Connection:
-    """Parse a /proc/net/tcp row: ``sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt`` in hex."""
+    """Parse a row of /proc/net/tcp, whose values are in hexadecimal.
+
+    The columns are ``sl local_address rem_address st tx_queue:rx_queue tr:tm->when retrnsmt``.
+    """
     waiting, timer, retransmitted = row[4].partition(":")[0], row[5].partition(":")[0], row[6]
     stuck = timer == _CLOSED_WINDOW or int(retransmitted, 16) > 0
     return Connection(_port(row[1]), _port(row[2]), row[3] == _CLOSED_BY_PEER, stuck and int(waiting, 16) >= _FULL)
@@ -54,8 +57,8 @@ def find_hanging(folder: Path, ports: Iterable[ProxiedPort], clock: Clock) -> se
     """Return the proxies that could hang if a toxic were removed now.
 
     These proxies have a client that has disconnected or is not reading the response. A slow reader occasionally looks
-    the same, so one check is not enough. A client that disconnected just after receiving its response also counts,
-    because it cannot be distinguished from one that gave up.
+    like such a client, so one check is not enough. A client that disconnected just after receiving its response also
+    counts, because it cannot be distinguished from one that gave up.
     """
     hanging = set[str]()
     for number in range(3):

@@ -67,7 +67,7 @@ class Ending:
         self._confirmed_at = clock.monotonic()
 
     def check(self, *, unused: bool) -> str:
-        """Return why the fault is over; empty if it is not.
+        """Return why the fault is over, or an empty string if it is not.
 
         An ``unused`` pod has never had a connection, so it slows nothing down and needs no heartbeat from the agent.
         """

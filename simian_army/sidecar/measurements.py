@@ -66,9 +66,10 @@ class Measurements:
         return self._requests.accepted if self._requests else 0
 
     def measure_before(self) -> None:
-        """Take the baseline measurement, and wait for it.
+        """Take the baseline measurement, and wait for it to finish.
 
-        The requests bypass the Service, because it already points to proxy pods if this pod replaces an earlier one.
+        The requests bypass the Service, because if this pod is a replacement for an earlier proxy pod, the Service
+        already points to the proxy pods.
 
         Raises:
             OSError: the Service did not respond at all.

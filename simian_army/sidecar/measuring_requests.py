@@ -93,7 +93,10 @@ def _tls() -> ssl.SSLContext:
 
 
 def _past_service(spec: SidecarSpec, request: ServiceRequest) -> ServiceRequest:
-    """Return the request addressed directly to the upstream with the same port, or unchanged if there is none."""
+    """Return a copy of the request, addressed directly to the upstream that has the same port.
+
+    If there is no such upstream, return the request unchanged.
+    """
     for port in spec.ports:
         host, _, number = port.upstream.rpartition(":")
         if int(number) == request.port:
@@ -102,7 +105,7 @@ def _past_service(spec: SidecarSpec, request: ServiceRequest) -> ServiceRequest:
 
 
 class HostGreetings:
-    """Times an external host's first response (see ``Greeting``), either through this pod's toxiproxy or bypassing it.
+    """Times an external host's first response (see ``Greeting``), with or without going through this pod's toxiproxy.
 
     These connections always go through the forwarder, which blocks addresses inside the cluster. ``accepted`` counts
     the connections that toxiproxy and the forwarder have accepted for these measurements.
@@ -129,7 +132,7 @@ class HostGreetings:
 
 
 def send_greeting(port: int, data: bytes, seconds: float) -> None:
-    """Open a connection to this pod, send any data, and wait for the first bytes of the response.
+    """Open a connection to this pod, send ``data`` (if any), and wait for the first bytes of the response.
 
     Raises:
         OSError: there was no response.

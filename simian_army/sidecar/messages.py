@@ -79,7 +79,7 @@ class ServiceRequest(Value):
 class Greeting(Value):
     """Measures an external host's response time, from sending ``data`` to the first byte of the response.
 
-    ``port`` is one of the proxied ports. Empty ``data`` is for protocols in which the server sends the first message.
+    ``port`` is one of the proxied ports. ``data`` is empty for protocols in which the server sends the first message.
     """
 
     port: int
@@ -107,7 +107,7 @@ class SidecarSpec(Value):
       both even if the agent is gone. A running agent restores the Service a few seconds earlier.
     - ``silence``: the fault ends if the agent does not update the ``CONFIRMED`` annotation for this many seconds. A
       container restart resets this timer, but not the two limits above.
-    - ``drain``: how many seconds open connections have to finish when the pod is deleted. The pod's termination grace
+    - ``drain``: how many seconds a deleted pod waits for open connections to finish. The pod's termination grace
       period is longer.
     - ``linger``: the minimum time in seconds for which a deleted pod keeps running, since it may still receive new
       connections.
@@ -136,7 +136,7 @@ def read_spec() -> SidecarSpec:
 
 
 class Measurement(Value):
-    """Response time statistics: counts of sent and failed requests, and p50 and p99 (ms) of successful ones.
+    """The numbers of sent and failed requests, and the p50 and p99 response times (ms) of the successful ones.
 
     ``proxied`` is how many successful requests went through a proxy pod, or None if that is unknown.
     """
@@ -154,9 +154,9 @@ State = Literal["starting", "slow", "ended", "draining"]
 class SidecarStatus(Value):
     """One line of the sidecar's log.
 
-    - ``state``: ``starting`` until the pod is ready, and again while toxiproxy fails; ``slow`` while toxics of any type
-      are applied; ``ended`` once they have no effect; ``draining`` while a deleted pod waits for open connections to
-      close.
+    - ``state``: ``starting`` until the pod is ready, and again while toxiproxy is failing; ``slow`` while toxics of any
+      type are applied; ``ended`` once they no longer have any effect; ``draining`` while a deleted pod waits for open
+      connections to close.
     - ``why`` explains the state.
     - ``open``: proxied connections that are open now; ``total``: all proxied connections since the start.
     - ``before``, ``during``, ``after``: the response times, or None if not measured yet. ``during`` covers only the

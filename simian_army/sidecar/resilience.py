@@ -47,7 +47,10 @@ class Route(TypedDict):
 
 
 class Spec(TypedDict):
-    """The requests to send. ``request`` is the head of an HTTP request, or empty to only open connections."""
+    """The requests to send. ``request`` is the head of an HTTP request.
+
+    If ``request`` is empty, the sidecar only opens connections.
+    """
 
     port: int
     request: str
@@ -73,9 +76,10 @@ class Tick(TypedDict):
     """The measurements since the previous tick. Times are Unix times on the node.
 
     - ``step``, ``step_began``: the number of the current step, and when it took effect.
-    - ``requests``: the start, the end and the error of each finished request; the error is empty on success.
-    - ``waiting_since``: the start of the oldest unfinished request, or 0.
-    - ``opened``, ``open``: the application's connections to the dependency, in total and now.
+    - ``requests``: the start time, end time and error of each finished request; the error is empty on success.
+    - ``waiting_since``: the start time of the oldest unfinished request, or 0 if there is none.
+    - ``opened``, ``open``: how many connections the application has opened to the dependency, and how many are still
+      open.
     - ``unreachable``: how often the forwarder could not connect to the real dependency.
     """
 
@@ -181,7 +185,7 @@ async def _discard(reader: asyncio.StreamReader) -> None:
 
 
 class Forwarder:
-    """A proxy between the application and one dependency, which forwards, refuses or stalls connections."""
+    """A proxy that forwards, refuses or stalls the application's connections to one dependency."""
 
     def __init__(self, routes: list[Route]) -> None:
         self.routes, self.mode = routes, REFUSE
@@ -262,7 +266,7 @@ def _reset(writer: asyncio.StreamWriter) -> None:
 
 
 class Sidecar:
-    """Follows the steps that ``read_step`` returns as JSON, and passes each tick to ``emit`` as a line of JSON."""
+    """Runs each ``Step`` that ``read_step`` returns as JSON, and passes each ``Tick`` to ``emit`` as a JSON line."""
 
     def __init__(self, host: str, spec: Spec, read_step: Callable[[], str], emit: Callable[[str], None]) -> None:
         self.client, self.forwarder = Client(host, spec), Forwarder(spec["routes"])

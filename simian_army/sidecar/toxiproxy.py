@@ -32,7 +32,10 @@ class Toxic(Value):
 
 
 class ToxiproxyApi:
-    """A client for toxiproxy's HTTP API with one persistent connection. ``opened`` counts the connections so far."""
+    """A client for toxiproxy's HTTP API with one persistent connection.
+
+    ``opened`` is the number of connections opened so far.
+    """
 
     def __init__(self, address: str = API) -> None:
         self.opened = 0
@@ -103,10 +106,10 @@ def read_toxics(api: ToxiproxyApi) -> list[Toxic]:
 def zero_short_delay(api: ToxiproxyApi, toxic: Toxic) -> bool:
     """Set a short latency toxic to 0 ms, and return whether that worked. Data that is already delayed still waits.
 
-    A client can block a removal or a valid update, because toxiproxy then waits on every connection. It cannot block
-    this update. The update is deliberately invalid: toxiproxy applies its attributes but rejects its ``toxicity``
-    value, and so leaves the connections alone. That behaviour is undocumented, so the result is read back. Other toxics
-    cannot be ended this way: raising the bandwidth would crash toxiproxy.
+    A client can block a removal or a valid update, because toxiproxy then waits on every connection. A client cannot
+    block this update, because the update is deliberately invalid: toxiproxy applies its attributes but rejects its
+    ``toxicity`` value, and so leaves the connections alone. That behaviour is undocumented, so the result is read back.
+    Other toxics cannot be ended this way: raising the bandwidth would crash toxiproxy.
 
     Raises:
         OSError: see ``ToxiproxyApi.call``.

@@ -1,7 +1,7 @@
 """Connect to a proxy pod's upstreams: the pods of a Service, or an external host.
 
-toxiproxy could dial an external host directly, but anyone who controls the host's DNS records could then redirect it
-into the cluster. So the name is resolved and checked here, for each connection.
+toxiproxy could dial an external host directly, but anyone who controls the host's DNS records could then redirect the
+connections into the cluster. So the name is resolved and checked here, for each connection.
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ SAMPLES: Mapping[str, type[Samples]] = {
 
 
 class CloudWorld:
-    """An embedded AWS with one account and one region.
+    """An embedded mock of AWS with one account and one region.
 
     Requires the ``demo`` extra (moto). Only one instance can exist in a process at a time.
 

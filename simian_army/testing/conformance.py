@@ -20,8 +20,9 @@ from simian_army.testing.world import Opens, World
 class ConformanceCheck:
     """One requirement of the ``FaultKind`` contract.
 
-    ``held`` checks apply only to reversible kinds, and ``many`` checks only to kinds that have ``revert_all``. An
-    ``isolated`` check may leave a fault behind, so the next check gets a new test platform.
+    If ``held`` is true, the check applies only to reversible kinds. If ``many`` is true, it applies only to kinds that
+    have ``revert_all``. If ``isolated`` is true, the check may leave a fault behind, so the next check gets a new test
+    platform.
     """
 
     name: str
@@ -82,7 +83,7 @@ def conformance(
     only the first. To skip checks, map their names to a reason in ``without``.
 
     Raises:
-        ValueError: the class lacks an attribute or method of ``simian_army.FaultKind``, or ``without`` contains an
+        ValueError: ``make`` lacks an attribute or method of ``simian_army.FaultKind``, or ``without`` contains an
             unknown name or an empty reason.
     """
     add_new_names(make)

@@ -50,9 +50,9 @@ class FakeClock:
 class OnePort:
     """A fake ``KubernetesPort`` that holds one object.
 
-    ``obj`` is that object, or None; its metadata must include name, uid and resourceVersion. ``acts`` records the
-    operations performed on it. Before each patch, the next function in ``before_patch`` is removed from the list and
-    called. That function can modify the object to simulate a concurrent writer.
+    ``obj`` is that object, or None. The object's metadata must include name, uid and resourceVersion. ``acts`` records
+    the operations performed on it. Before each patch, the next function in ``before_patch`` is removed from the list
+    and called. That function can modify the object to simulate a concurrent writer.
     """
 
     obj: Obj | None

@@ -67,7 +67,7 @@ class KubernetesWorld:
         self._objects_of: dict[str, list[dict[str, Any]]] = {}
 
     def port(self) -> Any:
-        """Return a new connection. Commands in containers are simulated by ``ran``."""
+        """Return a new connection. It uses ``ran`` to simulate running commands in containers."""
         return _PortWithExec(self._connect(), self)
 
     def target(self, kind: str) -> Target:
@@ -192,7 +192,8 @@ class KubernetesWorld:
     def ran(self, target: Target, container: str, argv: Sequence[str]) -> CommandResult:
         """Simulate a command in a container. A command containing ``kill`` restarts the container; others do nothing.
 
-        The embedded server runs no commands, so the permissions are recorded here without a request.
+        The embedded server runs no commands, so this method records the exec permissions itself, without sending a
+        request.
         """
         self._server.done.append(_EXEC_PERMISSIONS[0])
         self._server.asked.extend(_EXEC_PERMISSIONS)
@@ -245,7 +246,7 @@ class KubernetesWorld:
 
 
 class _PortWithExec:
-    """A connection that simulates exec in containers."""
+    """A Kubernetes connection that simulates running commands in containers (``exec``)."""
 
     def __init__(self, port: Kubernetes, world: KubernetesWorld) -> None:
         self._port, self._world = port, world

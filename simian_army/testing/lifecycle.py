@@ -57,7 +57,7 @@ def require_evidence(result: Evidence) -> Evidence:
     Raises:
         Nonconformity: the result is not an ``Evidence``.
     """
-    expect(isinstance(result, Evidence), f"observe and revert must return Evidence, but one of them returns {result!r}")
+    expect(isinstance(result, Evidence), f"observe or revert returned {result!r}, but both must return Evidence")
     return result
 
 
@@ -65,7 +65,7 @@ class FaultHarness(RenamedValue):
     """Creates faults of one kind on a test platform (``world``), and drives them through their lifecycle.
 
     ``make`` is the fault kind's class, and ``params`` are the fault parameters. ``target_kind`` overrides the target
-    kind that the class declares. ``others`` are harnesses for the same class with other test cases.
+    kind that the class declares. ``others`` holds the harnesses for the class's other test cases.
     """
 
     make: Callable[[Any], FaultKind]
@@ -137,7 +137,10 @@ class FaultHarness(RenamedValue):
         return fault_of_json(fault.target.id, json.loads(text))[0]
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
-        """Revert the fault from its ledger record with a new fault kind instance. Retry until the revert finishes."""
+        """Revert the fault from its ledger record, using a fresh instance of the fault kind.
+
+        Retry while the revert is in progress, for up to ``TIME_LIMIT``.
+        """
         kind, recorded = self.kind(), self.written(fault)
 
         def try_once() -> Evidence:

@@ -1,4 +1,7 @@
-"""An embedded API server for the conformance suite. It records permissions and writes, and speeds up controllers."""
+"""An embedded API server for the conformance suite.
+
+It records which permissions are used and which writes succeed, and it speeds up the controllers.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +73,10 @@ class RecordingServer(KubeServer):
 
 
 def restart_containers(pod: dict[str, Any], names: Sequence[str] = ()) -> dict[str, Any]:
-    """Return the pod with the named containers (default: all) restarted, using the images in its spec."""
+    """Return the pod as it would be after the named containers restart with the images in its spec.
+
+    By default, all containers restart.
+    """
     status, images = pod.get("status") or {}, _images(pod)
     statuses = [
         {

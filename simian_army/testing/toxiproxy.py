@@ -102,7 +102,7 @@ class LinkWorld:
         self._disconnect()
 
     def forge(self, target: Target, mark: Mark) -> None:
-        """Add a toxic whose name claims the same run but has an invalid signature."""
+        """Add a toxic whose name contains the mark's run ID but an invalid signature."""
         self._add_toxic(target.name, f"simian-{mark.fleet}-{mark.run}-{int(mark.deadline.timestamp())}-{mark.mac[:16]}")
 
     def strip(self, target: Target) -> None:

@@ -28,7 +28,7 @@ class World(Protocol):
         ...
 
     def target(self, kind: str) -> Target:
-        """Create a new target of this kind, and return it as the platform reads it."""
+        """Create a new target of this kind, and return it as read back from the platform."""
         ...
 
     def look(self) -> Json:
@@ -44,7 +44,7 @@ class World(Protocol):
         ...
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
-        """Search these target kinds for marks as an agent would, like ``Platform.marked``."""
+        """Search targets of these kinds for marks, as an agent does with ``Platform.marked``."""
         ...
 
     def writes(self) -> int:
@@ -71,7 +71,7 @@ class World(Protocol):
         ...
 
     def remove(self, target: Target) -> None:
-        """Delete the target, and optionally create a new one with the same name."""
+        """Delete the target. An implementation may also create a new target with the same name."""
         ...
 
     def forge(self, target: Target, mark: Mark) -> None:

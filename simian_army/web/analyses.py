@@ -1,7 +1,7 @@
 """Track the attempts and steps of running rollouts, so that each is judged on its own samples.
 
 Neither Argo Rollouts nor Flagger sends a start time, so an attempt or step starts with its first request. The state is
-in memory: after a restart, the current step starts over.
+held only in memory, so the current step starts over after a restart.
 """
 
 from __future__ import annotations
@@ -48,8 +48,8 @@ class Analyses(Struct):
     def poll(self, rollout: Hashable, now: float, *, revision: str | None = None, step: str | None = None) -> Analysis:
         """Return a rollout's analysis. If the previous attempt or step has ended, start a new one first.
 
-        Set ``revision`` if successive revisions share a release name, so that earlier samples never count. Set
-        ``step`` if a passing verdict advances the rollout to its next step.
+        Set ``revision`` if successive revisions share a release name, so that samples from an earlier revision never
+        count. Set ``step`` if a passing verdict advances the rollout to its next step.
         """
         # Removing and reinserting the entry keeps the dict in least-recently-used order.
         analysis = self._current.pop(rollout, None)

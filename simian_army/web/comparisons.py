@@ -205,7 +205,7 @@ def _releases(new: str, old: str) -> Releases:
             raise HTTPException(HTTPStatus.BAD_REQUEST, f"{key} {problem}: use only letters, digits and ._:/+-")
     if new == old:
         raise HTTPException(
-            HTTPStatus.BAD_REQUEST, f"the parameters new and old are both {new}, but must name different releases"
+            HTTPStatus.BAD_REQUEST, f"the parameters new and old are both {new}, but they must be different"
         )
     return new, old
 

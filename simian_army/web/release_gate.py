@@ -21,7 +21,10 @@ STATUS = {"ready": HTTPStatus.OK, "not ready": HTTPStatus.CONFLICT, "unknown": H
 
 
 def ready_route(check: Callable[[str, bool], Readiness], token: str) -> Route:
-    """Return the ``/v1/ready`` route. ``check`` takes a workload name and a flag to accept unknown names."""
+    """Return the ``/v1/ready`` route.
+
+    ``check`` takes a workload name and a flag that determines whether unknown names are accepted.
+    """
     reading = threading.BoundedSemaphore(AT_ONCE)
 
     def answer(request: Request) -> Response:  # Starlette calls it in a thread

@@ -1,4 +1,7 @@
-"""Serve Starlette routes with uvicorn in a thread. Slow or idle clients, however many, never starve the others."""
+"""Serve Starlette routes with uvicorn in a thread.
+
+No matter how many clients are slow or idle, they never starve the other clients.
+"""
 
 from __future__ import annotations
 
@@ -191,7 +194,7 @@ class _Connection(H11Protocol):
             min(others, key=lambda other: (-counts[other.address], other.opened)).evict()
 
     def data_received(self, data: bytes) -> None:
-        """Enforce the size limit on request headers. h11 enforces it only if they arrive in several pieces."""
+        """Enforce the size limit on request headers. h11 does so only if the headers arrive in several pieces."""
         if not self.cycle:
             room = MAX_REQUEST - self.head_size
             self.head_size += len(data)
@@ -208,7 +211,7 @@ class _Connection(H11Protocol):
             self.reject(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, f"the headers exceed {MAX_REQUEST} bytes")
 
     def evict(self) -> None:
-        """Close the connection to make room for another. A waiting request gets a response first."""
+        """Close the connection to make room for another. If a request is waiting, respond to it first."""
         if self.cycle and not self.cycle.response_started:
             self.cycle.disconnected = True
             self.reject(HTTPStatus.TOO_MANY_REQUESTS, f"over {self.limits.connections} connections: retry later")
@@ -222,7 +225,7 @@ class _Connection(H11Protocol):
 
     @property
     def is_open(self) -> bool:
-        """True while the connection is in use, including for a response that the client has yet to read."""
+        """True while the connection is in use, which includes waiting for the client to read a response."""
         return not self.transport.is_closing() or self.transport.get_write_buffer_size() > 0
 
     @property

@@ -150,7 +150,7 @@ def test_a_failed_download_is_explained_without_the_secrets_of_its_url(reply: An
 
 def test_a_redirect_is_followed_only_to_http() -> None:
     with serving(lambda request: Reply(302, headers={"Location": f"ftp://{request.headers['host']}/x"})) as server:
-        with pytest.raises(CalendarError, match="redirects from http to ftp"):
+        with pytest.raises(CalendarError, match="redirected from http to ftp"):
             download(server.url).covers(NOW, BERLIN)
 
 

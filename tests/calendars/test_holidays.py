@@ -30,7 +30,7 @@ def test_a_year_with_unknown_holidays_is_an_error_that_says_what_helps() -> None
     last_year = holidays.country_holidays("DE").end_year
     assert PublicHolidays("DE").has(date(last_year, 12, 25))
     with pytest.raises(
-        CalendarError, match=f"the holidays of {last_year + 1} are unknown .*; update the holidays library"
+        CalendarError, match=f"the holidays for {last_year + 1} are unknown .*; update the holidays library"
     ):
         PublicHolidays("DE").has(date(last_year + 1, 12, 25))
     with pytest.raises(CalendarError) as caught:

@@ -32,16 +32,16 @@ def test_the_example_loads_and_an_agent_reads_its_steps_as_they_were_written() -
         ("{fault: node-cordn, target: x}", "there is no fault node-cordn on any configured platform; did you mean"),
         (
             "{fault: node-cordon}",
-            "steps[1].fault: a step with a fault requires a target; use a setting such as target: pod shop/web-1",
+            "steps[1].fault: a step with a fault requires a target; use a setting such as `target: pod shop/web-1`",
         ),
-        ("{monkey: pods, fault: node-cordon}", "steps[1]: specify exactly one of monkey and fault, not both"),
+        ("{monkey: pods, fault: node-cordon}", "steps[1]: specify either `monkey` or `fault` (this step has both)"),
         (
             "{monkey: pods, hold: 6m}",
             "steps[1].hold: monkey pods has a hold of 0:05:00, and a step cannot make its faults last longer",
         ),
         (
             "{monkey: pods, params: {a: 1}}",
-            "steps[1].params: params applies only to steps with a fault; a monkey uses its own setting; remove it",
+            "steps[1].params: `params` applies only to steps with a fault; a monkey uses its own setting; remove it",
         ),
         (
             "{fault: pod-delete, target: x, params: {grase: 1}}",

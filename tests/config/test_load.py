@@ -71,12 +71,12 @@ def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, n
         ("a:\n\tb: 1", "found character '\\t' that cannot start any token; use spaces, not tabs"),
         ("a:\n  - b: 1\n    c:d\n    e: 1", "with a space after the colon"),
         ("[simian]\nfleet = shop", "write keys and values as KEY: VALUE"),
-        ("```yaml\nfleet: shop\n```", "remove the Markdown fence"),
-        ("a: [b,\n  c\nd: 1", "simian.yaml:3: invalid YAML: expected ',' or ']', but got ':'; add a comma, or close the bracket that is opened on line 1"),
-        ("a:\xa0b\nc: 1", "retype this line and the one above: they contain an invisible character"),
+        ("```yaml\nfleet: shop\n```", "remove the Markdown code fence"),
+        ("a: [b,\n  c\nd: 1", "simian.yaml:3: invalid YAML: expected ',' or ']', but got ':'; add a comma, or close the bracket opened on line 1"),
+        ("a:\xa0b\nc: 1", "retype this line and the one above, because one of them contains an invisible character"),
         ("a:\n\xa0\xa0b: 1", "a key must be a plain string; remove the invisible character from the key"),
-        ("fleet: {{ .Values.fleet }}", "a key must be a plain string; put text that begins with { or [ in quotes"),
-        ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; put text that begins with one of * & ! % @ ` in quotes"),
+        ("fleet: {{ .Values.fleet }}", "a key must be a plain string; quote any text that begins with { or ["),
+        ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; quote any text that begins with any of these characters: * & ! % @ `"),
         ("a: 1\nb: 'c\nd: 1\n", "simian.yaml:2: invalid YAML: found unexpected end of stream; a quote is opened"),
     ],
 )  # fmt: skip
@@ -132,7 +132,7 @@ def test_dry_run_has_an_older_name_and_is_the_default(tmp_path: Path, name: str)
     settings = load_text(tmp_path, text.replace("use: chaos", f"{name}: true, use: chaos")).settings
     assert (settings.dry_run, settings.monkeys[0].dry_run) == (False, True)
     assert mistakes(tmp_path, f"leashed: true\ndry_run: false\n{MINIMAL}") == [
-        "simian.yaml:2 dry_run: its alias leashed has a different value: keep dry_run, and remove leashed"
+        "simian.yaml:2 dry_run: this key and its alias leashed have different values: keep dry_run, and remove leashed"
     ]
 
 

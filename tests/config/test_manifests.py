@@ -200,7 +200,7 @@ def test_items_of_a_typed_list_are_checked_though_they_name_no_kind(tmp_path: Pa
     items = "apiVersion: apps/v1\nkind: DeploymentList\nitems:\n  - metadata: {name: web}\n"
     assert mistakes(tmp_path, items)[0].startswith("4 spec: required field is missing; if this file is a patch")
     assert mistakes(tmp_path, "apiVersion: v1\nkind: List\nitems: {}\n") == [
-        "3: the items field of a List must be a list of objects"
+        "3: the `items` field of a List must be a list of objects"
     ]
 
 
@@ -232,6 +232,6 @@ def test_patches_of_a_kustomization_are_no_objects(tmp_path: Path) -> None:
     command = f"`kubectl kustomize {tmp_path}/prod | simian conform -f -`"
     assert found.gaps == [f"the changes that kustomize makes for {tmp_path}/prod; to check them, run {command}"]
     (nothing,) = read_manifests([str(tmp_path / "prod")]).mistakes
-    assert str(nothing).endswith(f"no Kubernetes objects found; only {found.gaps[0]}")
+    assert str(nothing).endswith(f"no Kubernetes objects found; this check does not cover {found.gaps[0]}")
     mistake = read_manifests([str(tmp_path / "prod/web.yaml")]).mistakes[0]
     assert "if this file is a patch, check the rendered output" in mistake.suggestion

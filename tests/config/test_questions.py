@@ -43,10 +43,10 @@ QUESTIONS = [
     "11 safety.blackouts[2].dates: 2025-12-20..2026-01-06 is in the past",
     "15 monkeys[0].schedule.between: 09:00-05:00 runs through the night; did you mean 09:00-17:00?",
     "6 safety.protected: kube-system is not protected",
-    "7 safety.budget.max_percent: 5 % of the largest group found",
+    "7 safety.budget.max_percent: 5% of the largest group found",
     "16 monkeys[1].select: typo finds no target",
-    "17 monkeys[2].with: its mode selects none of",
-    "3 platforms.kubernetes.namespaces: in all namespaces, the permissions of scale-down are equivalent to cluster admin",
+    "17 monkeys[2].with: the monkey's mode selects 0 of",
+    "3 platforms.kubernetes.namespaces: when granted in all namespaces, the permissions for scale-down are equivalent to cluster-admin",
     "6 safety.protected: there is no namespace payments",
 ]
 

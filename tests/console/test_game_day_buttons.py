@@ -150,7 +150,7 @@ def test_only_a_file_that_the_console_was_given_starts_and_only_as_the_page_show
     with offering(shop, EVICT) as visitor:
         start = visitor.get(PAGE).buttons["Start"]
         (shop.folder / "other.yaml").write_bytes((shop.folder / "day.yaml").read_bytes())
-        assert "can only start files listed in console.game_days" in visitor.post(
+        assert "can run only the game day files listed in console.game_days" in visitor.post(
             start.replace("day.yaml", "other.yaml")
         ).text.replace("`", "")
         assert "has no step 7" in visitor.post(f"{start}&from=7").text

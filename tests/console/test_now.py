@@ -259,7 +259,7 @@ def test_without_the_ledger_it_is_unknown_and_still_stops_everything(
     assert f"{UNKNOWN} the database is down" in visitor.get().text
 
     answer = visitor.post("/halt", reason="incident 7").text
-    assert (PROOF in answer, "The halt is in" in answer, shop.cordoned()) == (True, True, [])
+    assert (PROOF in answer, "The halt is stored in" in answer, shop.cordoned()) == (True, True, [])
     assert "incident 7, by Ada (console)" in (shop.folder / "simian.halt").read_text()
 
 

@@ -87,7 +87,7 @@ def test_it_can_be_read_on_each_screen_and_by_ear_and_used_by_keyboard(shop: Sho
             assert barriers(page) == ""
             boxes = [chart.bounding_box() for chart in page.get_by_role("img").all()]
             assert (len(boxes), len({(box["x"], box["width"]) for box in boxes if box})) == (3, 1), "one axis"
-        for words in ("pod-evict on pod shop/web-", "with no known end", "workload shop/web (the whole game day)"):
+        for words in ("pod-evict on pod shop/web-", "(duration unknown)", "workload shop/web (the whole game day)"):
             expect(page.get_by_role("img", name=words)).to_be_visible()
         page.get_by_label("Your name").focus()
         go_on, timer = tab_to(page, "Continue with step 2"), page.get_by_role("timer")

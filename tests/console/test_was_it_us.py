@@ -109,7 +109,7 @@ def test_the_watchdog_may_have_reverted_a_fault_at_any_time_until_the_ledger_hea
 @pytest.mark.parametrize(
     ("target", "later", "time", "doubt"),
     [
-        (WEB, [(Phase.UNKNOWN, {})], "1h", "the ledger does not show whether it was"),
+        (WEB, [(Phase.UNKNOWN, {})], "1h", "the ledger does not show whether that happened"),
         (WEB, [INJECTED, REVERTED, (Phase.JUDGED, {"outcome": "bad"})], "", "no recovery has been recorded"),
         (
             Target("aws", "instance", "i-1", "i-1", "1/eu", "", None, {}),
@@ -142,7 +142,7 @@ def test_a_rollback_was_us_too(shop: Shop, visitor: Visitor) -> None:
     with shop.app() as app:
         about = {"rule": "rollback", "group": WEB.group, "detail": "about to go back to revision 1"}
         app.context.ledger.append(app.context.event_factory.create(Phase.FOUND, key="rollback/1/2", **about))
-    assert "but the agent started rolling it back" in ask(visitor, "shop/web")
+    assert "but the agent started rolling back its release" in ask(visitor, "shop/web")
 
 
 def test_a_typo_a_name_with_two_meanings_and_an_empty_ledger_are_unknown(shop: Shop, visitor: Visitor) -> None:

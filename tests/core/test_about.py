@@ -22,7 +22,7 @@ def test_it_says_that_this_is_a_test_how_to_stop_it_and_who_runs_it() -> None:
     assert about(node()) == [
         "A test by Simian Army. To stop it for today:",
         "kubectl annotate node n1 simian-army/spare-on=2026-12-22 --overwrite",
-        "node-cordon until 2026-12-22 16:05:30 UTC, by fleet shop-eu, run abcdefgh27",
+        "node-cordon until 2026-12-22 16:05:30 UTC, injected by fleet shop-eu, run abcdefgh27",
     ]
 
 

@@ -127,7 +127,7 @@ def test_a_bad_rollout_is_rolled_back_once_and_nothing_else(cluster: Cluster, tm
         }
     after = {workload: container_of(cluster, *workload) for workload in workloads}
     assert after == {**before, ("Deployment", "git"): {"image": BAD, "env": None}}, details
-    assert "Argo CD deploys it" in details["git"]
+    assert "Argo CD deploys this workload" in details["git"]
     assert "rolled back to revision 1" in details["web"]
     # the next release goes through without a conflict, and removes what only the old template had
     release(cluster, "Deployment", "web", BAD, LABELS)
@@ -149,7 +149,7 @@ def test_a_rollout_that_a_fault_began_is_not_rolled_back(cluster: Cluster, tmp_p
         page.status = 500
         for _ in range(4):
             system.run_once()
-        assert "a fault from this fleet may be the cause" in events(app, Phase.JUDGED)[-1].data["detail"]
+        assert "a fault from this fleet may have caused the failure" in events(app, Phase.JUDGED)[-1].data["detail"]
     assert cluster.admin.get(url_of("Deployment", "web"))["spec"]["template"] == restarted
 
 
@@ -275,7 +275,7 @@ def test_a_canary_is_aborted_and_under_gitops_handed_over_too(
             release_with_argo(cluster, "canary", BAD, notes | {"simian-army/commit": "bbbbbbb"})
             break_page(system, page)
             (detail,) = outcomes(app)
-            assert "; aborted, so Argo Rollouts returns to revision 1; the hook at " in detail
+            assert "; aborted, so Argo Rollouts will return to revision 1; the hook at " in detail
             wait_for(cluster, "canary", "Degraded", GOOD)
             page.status = 200
             system.run_once()

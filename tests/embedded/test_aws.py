@@ -82,7 +82,7 @@ def test_it_listens_on_loopback_prints_nothing_and_stops_completely(
     server.stop()
     assert threading.active_count() < threads
     create_server(("127.0.0.1", address.port or 0)).close()  # its port is free again
-    with pytest.raises(UsageError, match="not started"):
+    with pytest.raises(UsageError, match="not been started"):
         _ = server.url
     assert capfd.readouterr() == ("", "")
     assert [record for record in caplog.records if record.name == "werkzeug"] == []

@@ -41,7 +41,7 @@ def advice(denial: Verdict) -> str:
     [
         (
             Health(True, 1, 1, "1 of 1 are ready", up=frozenset({pod().id})),
-            "has one pod, so any fault causes an outage: run 2 or more",
+            "has only one pod, so any fault causes an outage: run 2 or more",
         ),
         (replace(HEALTHY, wanted=4), "until all members of the group are ready"),
         (replace(HEALTHY, moving="1 of 3 updated"), "until the rollout is complete"),

@@ -168,7 +168,7 @@ def group(*suspended: str, tags: Mapping[str, str] | None = None) -> dict[str, A
         (InstanceTerminate, INSTANCE, FakeAws(instance("stopped")), {}, "is stopped, not running"),
         (InstanceTerminate, INSTANCE, FakeAws(instance(), is_protected=True), {}, "termination protection"),
         (InstanceTerminate, INSTANCE, FakeAws(instance(tags={"karpenter.sh/nodepool": "a"})), {}, "Kubernetes node"),
-        (AsgSuspend, GROUP, FakeAws(group("Launch", "Terminate")), {}, "Launch, Terminate already suspended"),
+        (AsgSuspend, GROUP, FakeAws(group("Launch", "Terminate")), {}, "Launch, Terminate) are already suspended"),
         (
             AsgSuspend,
             GROUP,

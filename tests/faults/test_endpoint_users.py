@@ -65,7 +65,7 @@ def rule(host: str) -> Json:
 SENDS_TO_PODS = (
     "its load balancer targets pods directly, so clients would get errors until the proxy pods pass its health checks"
 )
-STICKY = "proxy pods would send clients to other pods, which do not have their sessions; choose another Service"
+STICKY = "proxy pods would send clients to pods that do not hold their sessions; choose another Service"
 
 REFUSED: Sequence[tuple[FakePort, str]] = [
     (used_by(**{TARGET_GROUPS: [binding()]}), f"^TargetGroupBinding x registers its pods: {SENDS_TO_PODS}"),
@@ -224,7 +224,7 @@ def monitor(namespace: str = "shop", **spec: Any) -> Json:
     [
         (
             [monitor(selector={"matchLabels": {"team": "a"}})],
-            "via this Service (ServiceMonitor shop/all), and will lose",
+            "through this Service (ServiceMonitor shop/all), and will lose",
         ),
         ([monitor("monitoring", namespaceSelector={"any": True})], "(ServiceMonitor monitoring/all)"),
         ([monitor("monitoring", namespaceSelector={"matchNames": ["shop"]}, selector={})], "monitoring/all"),

@@ -27,18 +27,18 @@ def warnings(port: FakePort, fault: str, params: Json | None = None) -> list[str
 @pytest.mark.parametrize(
     ("manager", "warning"),
     [
-        ("argocd-controller", "with selfHeal, .* add /spec/replicas to ignoreDifferences in its Application$"),
-        ("kustomize-controller", "^Flux sets .* add /spec/replicas to the ignore rules of its Kustomization"),
-        ("configsync.gke.io", "^Config Sync sets .* client.lifecycle.config.k8s.io/mutation: ignore"),
-        ("fleetagent", "^Rancher Fleet sets .* turn correctDrift off"),
-        ("kapp", "^kapp-controller sets .* set spec.paused on its App"),
+        ("argocd-controller", "with selfHeal, .* add /spec/replicas to ignoreDifferences in the Application$"),
+        ("kustomize-controller", "^Flux manages .* add /spec/replicas to the ignore rules of the Kustomization"),
+        ("configsync.gke.io", "^Config Sync manages .* `client.lifecycle.config.k8s.io/mutation: ignore"),
+        ("fleetagent", "^Rancher Fleet manages .* turn correctDrift off"),
+        ("kapp", "^kapp-controller manages .* set spec.paused on the App"),
     ],
 )
 def test_a_warning_names_the_tool_that_restores_the_field_and_the_setting_that_avoids_it(
     manager: str, warning: str
 ) -> None:
     (found,) = warnings(owned("deployment", manager, "replicas", replicas=3), "scale-down")
-    assert " sets spec.replicas of this deployment: " in found
+    assert " manages spec.replicas on this deployment: " in found
     assert re.search(warning, found)
 
 
@@ -50,7 +50,7 @@ def test_a_tool_that_has_not_written_the_field_leaves_it_alone() -> None:
 def test_a_host_that_git_names_is_restored_too() -> None:
     port = owned("service", "argocd-controller", "externalName", type="ExternalName", externalName="db.example")
     first, *_ = warnings(port, "dependency-latency", {"ports": [5432]})
-    assert first.startswith("Argo CD sets spec.externalName of this service: with selfHeal, it restores the field")
+    assert first.startswith("Argo CD manages spec.externalName on this service: with selfHeal, it restores the field")
 
 
 def test_an_operator_that_owns_the_target_may_restore_the_field_too() -> None:

@@ -77,7 +77,7 @@ def test_pod_failure_breaks_every_container_and_restores_those_that_nobody_else_
 
     assert kind.observe(fault).under_way
     port.set_status("app", state={"waiting": {"reason": "ImagePullBackOff"}})
-    assert kind.observe(fault).detail == "side: not stopped by the kubelet yet"
+    assert kind.observe(fault).detail == "the kubelet has not stopped side yet"
     port.set_status("side", restartCount=3)
     result = kind.observe(fault)
     assert (result.holds, result.detail) == (True, "app is waiting (ImagePullBackOff); side has restarted (3 restarts)")
@@ -119,7 +119,7 @@ def test_the_exit_code_tells_whether_the_signal_was_sent() -> None:
     for code in (0, None, 137, 143):
         Pod(CommandResult(code, "")).inject("container-kill")
     for code in (1, 127):
-        with pytest.raises(Refused, match="so no signal was sent"):
+        with pytest.raises(Refused, match="no signal was sent"):
             Pod(CommandResult(code, f"exit code {code}")).inject("container-kill")
 
 

@@ -81,7 +81,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (configmap(), {}, "the parameter key is missing; add it: the key to change"),
         (configmap(), {"key": "z"}, "has no key z"),
         (configmap(), {"key": "a", "change": "break"}, "use set, remove, empty or dns"),
-        (configmap(), {"key": "a", "change": "set"}, "set `value` only with `change: set`"),
+        (configmap(), {"key": "a", "change": "set"}, "`value` is required with `change: set`"),
         (configmap(), {"key": "a", "value": "1"}, "already has that value"),
         (configmap(), {"key": "a", "value": 2}, "value is 2; use text"),
         (configmap(), {"key": "a", "change": "dns"}, "contains no URL"),
@@ -97,7 +97,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (secret(DOCKER, ".dockerconfigjson"), {"key": ".dockerconfigjson", "change": "remove"}, "needs a JSON object"),
         (secret(DOCKER, ".dockerconfigjson"), {"key": ".dockerconfigjson", "value": "x"}, "needs a JSON object"),
         (secret(SSH, "ssh-privatekey"), {"key": "ssh-privatekey"}, "needs ssh-privatekey"),
-        (secret(BASIC, "password"), {"key": "password", "change": "remove"}, "needs username or password"),
+        (secret(BASIC, "password"), {"key": "password", "change": "remove"}, "needs a username or password"),
     ],
     "dns-fault": [
         (service(), {"to": "Db.example"}, "use a host name"),
@@ -132,7 +132,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "route-fault": [
         (mesh(virtual_service()), {"latency": 0}, "latency is 0; use a whole number of milliseconds from 1"),
         (mesh(virtual_service()), {"status": 600}, "from 200 to 599"),
-        (mesh(virtual_service()), {"status": 503, "grpc_status": "ABORTED"}, "either status or grpc_status"),
+        (mesh(virtual_service()), {"status": 503, "grpc_status": "ABORTED"}, "either `status` or `grpc_status`"),
         (mesh(virtual_service()), {"grpc_status": "OK"}, "use CANCELLED, UNKNOWN"),
         (mesh(virtual_service()), {"percent": 0}, "use a number, above 0"),
         (
@@ -171,7 +171,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         *(
             (mesh(traffic_policy(accepted), *ROUTED[-2:]), {}, reason)
             for accepted, reason in (
-                ("False", "has not accepted it: as the gateway says"),
+                ("False", "has not accepted the policy .as the gateway says."),
                 ("", "no gateway has accepted"),
             )
         ),
@@ -180,7 +180,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (workload(), {"to": "100%"}, "nothing to scale down"),
         (workload(), {"to": -1}, "is not a valid amount"),
         (workload(), {"to": True}, "to is True; use a whole number or text"),
-        (workload("deployment", autoscaler(3)), {"to": 2}, "HPA hpa would immediately scale back up to 3"),
+        (workload("deployment", autoscaler(3)), {"to": 2}, "HPA hpa would immediately scale back up from 2 to 3"),
         (workload("deployment", KEDA), {}, r"KEDA \(HPA hpa\) would scale up from 0 automatically; pause KEDA first"),
         (workload("statefulset", **DELETES_CLAIMS), {}, "would be deleted with their data"),
     ],
@@ -214,18 +214,18 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (pod(), {"peers": {"app": "a b"}}, "use pod labels"),
         (pod(), {"cidrs": "10.0.0.0/8"}, "use a list of texts, such as \\[10.1.0.0/16\\]"),
         (pod(), {"cidrs": ["10.0.0.1/8"]}, "has host bits set"),
-        (pod(), {"cidrs": ["0.0.0.0/0"]}, "omit it to block all traffic"),
-        (pod(), {"cidrs": ["10.0.0.0/8"], "peers": {"app": "x"}}, "set peers or cidrs, not both"),
+        (pod(), {"cidrs": ["0.0.0.0/0"]}, "omit `cidrs` to block all traffic"),
+        (pod(), {"cidrs": ["10.0.0.0/8"], "peers": {"app": "x"}}, "set `peers` or `cidrs`, not both"),
         (pod(), {"enforcer": "calico"}, "use NAMESPACE/NAME"),
         (pod(hostNetwork=True), {}, "the host network"),
         # policies add up: ours can only allow more
         (
             pod(policies=[policy("Ingress")]),
             {},
-            "front already selects the pod for ingress.* not forbid .* direction: egress$",
+            "front already selects the pod for ingress.* not block .* direction: egress$",
         ),
         (pod(policies=[policy("Egress")]), {"peers": {"app": "a"}}, "for egress.* would allow .* direction: ingress$"),
-        (pod(policies=[policy("Ingress", "Egress")]), {}, "for ingress and egress, .* what it allows$"),
+        (pod(policies=[policy("Ingress", "Egress")]), {}, "for ingress and egress, .* that policy allows$"),
     ],
     "node-cordon": [(node(unschedulable=True), {}, "already cordoned")],
     "node-drain": [(node(), {"grace": "3"}, "whole number of seconds")],

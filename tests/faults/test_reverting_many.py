@@ -100,7 +100,7 @@ def test_ten_stopped_instances_are_started_together_and_never_read_in_full() -> 
     ("answer", "detail", "under_way"),
     [
         (Forbidden("may not patch"), "may not patch", False),
-        (None, "not sent yet", True),
+        (None, "not reverted yet", True),
         ({"metadata": {}}, "still has the fault's mark", False),  # the server said yes and did nothing
     ],
 )

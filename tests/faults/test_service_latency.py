@@ -87,7 +87,7 @@ def test_a_service_stays_as_it_is_if_its_proxy_pods_do_not_start(cluster: Cluste
 
 def test_a_hold_in_which_proxy_pods_cannot_start_is_refused_before_it_begins(cluster: Cluster) -> None:
     short = replace(cluster.harness.prepared(), hold=timedelta(seconds=5), undo=None)
-    with pytest.raises(Refused, match="hold is 5 s, and proxy pods need more time .* set hold to 30s or more"):
+    with pytest.raises(Refused, match="hold is 5 s, which is too short .* set hold to 30s or more"):
         cluster.kind.prepare(short)
 
 
@@ -137,7 +137,7 @@ def test_a_revert_restores_the_selector_first_and_then_waits_for_the_last_measur
         "spec.selector restored, proxy pods deleted; asked 300 ms; "
         "measured p50 1 ms before, 302 ms during (p99 340 ms), 1.2 ms after; "
         "18 of 18 probe requests, and 80 connections in total, went through its proxy pods; "
-        "connections opened before the fault did not"
+        "connections opened before the fault bypassed them"
     )
 
 
@@ -204,8 +204,8 @@ def during(requests: int, failed: int, p50: float, p99: float) -> SidecarStatus:
     return replace(SLOW, during=Measurement(requests, failed, p50, p99))
 
 
-FEW = "measured p50 1 ms before, 1 ms now (p99 2 ms), too few requests to see the effect"
-COUNTED = "; 40 connections went through its proxy pods; connections opened before the fault did not"
+FEW = "measured p50 1 ms before, 1 ms now (p99 2 ms), but there were too few requests to see the effect"
+COUNTED = "; 40 connections went through its proxy pods; connections opened before the fault bypassed them"
 
 
 @pytest.mark.parametrize(

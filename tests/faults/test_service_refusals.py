@@ -49,8 +49,8 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     (service(clusterIP="None"), "spec.clusterIP is None: it is headless"),
     (service(selector=None), "spec.selector is not set"),
     (service(ports=[{"port": 53, "protocol": "UDP"}]), "port 53 is UDP"),
-    (service(sessionAffinity="ClientIP"), "spec.sessionAffinity is ClientIP: .* set it to None"),
-    (service(externalTrafficPolicy="Local"), "spec.externalTrafficPolicy is Local: .* set it to Cluster"),
+    (service(sessionAffinity="ClientIP"), "spec.sessionAffinity is ClientIP: .* set this field to None"),
+    (service(externalTrafficPolicy="Local"), "spec.externalTrafficPolicy is Local: .* set this field to Cluster"),
     (service(internalTrafficPolicy="Local"), "spec.internalTrafficPolicy is Local"),
     (service(trafficDistribution="PreferClose"), "spec.trafficDistribution is PreferClose"),
     (
@@ -64,7 +64,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (service({"name": "kubernetes", "namespace": "default"}), "the cluster itself depends on this Service"),
     (service({"namespace": "kube-system"}), "the cluster itself depends on this Service"),
-    (service({"name": "policy"}), "the API server calls it .validating webhook policy."),
+    (service({"name": "policy"}), "the API server calls this Service .validating webhook policy."),
     (service(selector={"app": "web", "rollouts-pod-template-hash": "1"}), "Argo Rollouts changes its selector"),
     (
         service({"ownerReferences": [{"apiVersion": "flagger.app/v1beta1", "kind": "Canary", "name": "web"}]}),
@@ -73,7 +73,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     (service(HELD), "another fault is already active"),
     (with_pods(), "none of its 0 pods .app=web. is ready"),
     (with_pods(pod(ready="False")), "none of its 1 pods .app=web. is ready"),
-    (with_pods(pod("istio-proxy")), "pod web-1 runs istio-proxy: .* use route-fault"),
+    (with_pods(pod("istio-proxy")), "pod web-1 runs istio-proxy, .* use route-fault"),
     (with_pods(pod(initContainers=[{"name": "linkerd-proxy"}])), "use Linkerd's fault injection"),
     (with_pods(pod(metadata={"annotations": {"ambient.istio.io/redirection": "enabled"}})), "Istio's ambient mesh"),
     (with_pods(pod(hostNetwork=True)), "uses the host network"),
@@ -92,7 +92,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     (with_policies(policy("net", {}, ingress=[{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}])), "net prevents proxy"),
     (
         with_policies(policy("web", {}, egress=[{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}])),
-        r"behind the Service \(some network plugins, such as Cilium, never match pods with an ipBlock\): allow that",
+        r"behind the Service \(some network plugins, such as Cilium, never apply ipBlock rules to pods\): allow that",
     ),
     (
         with_policies(policy("front", WEB, ingress=[{}])),
@@ -146,7 +146,7 @@ def test_warnings_say_what_else_changes_for_an_accepted_service() -> None:
         return "; ".join(ServiceLatency(port).warnings(Fault("service-latency", port.target(), params)))
 
     assert warnings(service(type="LoadBalancer"), probe="/healthz") == (
-        "its pods will see the addresses of proxy pods, not those of clients (spec.type is LoadBalancer)"
+        "its pods will see proxy pod addresses instead of client addresses (spec.type is LoadBalancer)"
     )
     assert warnings(service()).startswith("nothing will be measured")
 

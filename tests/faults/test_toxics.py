@@ -68,8 +68,8 @@ def test_one_fault_has_all_toxics_of_toxiproxy_in_both_directions() -> None:
         ({"latency": 0}, "latency and jitter are 0; at least one"),
         ({"bandwidth": 0}, "bandwidth is 0; use a whole number of KB/s from 1 to"),
         ({"reset": 2000}, "reset is 2000; use a whole number of milliseconds from 0 to 1000"),
-        ({"slice_delay": 5}, "slice_delay has no effect without slice_size"),
-        ({"slice_size": 5, "slice_variation": 5}, "slice_variation is 5, but must be less than slice_size"),
+        ({"slice_delay": 5}, "slice_delay has no effect without `slice_size`"),
+        ({"slice_size": 5, "slice_variation": 5}, "slice_variation is 5, but must be less than `slice_size`"),
         ({"stream": "sideways"}, "stream is 'sideways'; use downstream, upstream or both"),
         ({"toxicity": 0}, "toxicity is 0; use a number, above 0, up to 1"),
         ({"toxicity": float("nan")}, "toxicity is nan"),
@@ -82,7 +82,7 @@ def test_a_parameter_without_effect_or_with_a_wrong_one_is_refused(params: Json,
 
 
 def test_a_share_of_resets_is_refused_because_toxiproxy_breaks_other_connections_too() -> None:
-    with pytest.raises(Refused, match=r"^toxicity is 0.1 with reset: .* unsent data on the other connections; remove"):
+    with pytest.raises(Refused, match=r"^`reset` cannot be combined with a toxicity of 0.1, .* unsent data .*; remove"):
         check_toxics(Fault("proxy-latency", PROXY, {"reset": 0, "toxicity": 0.1}))
     check_toxics(Fault("proxy-latency", PROXY, {"reset": 0, "toxicity": 1}))
 

@@ -44,7 +44,7 @@ def test_three_percent_errors_fail_with_a_row_per_request(tmp_path, step):
         (tmp_path / name).write_text(f"timestamp,failed\n{rows}")
     done = run_simian("judge", "new.csv", "old.csv", "--allow", "0.005", cwd=tmp_path)
     assert done.returncode == 1, done
-    assert ("up to 5 rows share a timestamp; their mean" in done.stderr) is (step == 0)
+    assert ("up to 5 rows share a timestamp, so their mean" in done.stderr) is (step == 0)
 
 
 @pytest.mark.parametrize(("share", "code"), [(0, 0), (0.03, 1)])
@@ -54,7 +54,7 @@ def test_irregular_requests_are_averaged_by_second(tmp_path, share, code):
         rows = "".join(f"{START + chance.uniform(0, 300)},{int(chance.random() < failing)}\n" for _ in range(1500))
         (tmp_path / name).write_text(f"timestamp,failed\n{rows}")
     done = run_simian("judge", "new.csv", "old.csv", "--allow", "0.005", cwd=tmp_path)
-    assert (done.returncode, "averaged every 1 s" in done.stderr) == (code, True), done
+    assert (done.returncode, "averaged over 1 s" in done.stderr) == (code, True), done
 
 
 def test_every_row_of_a_timestamp_has_the_same_weight(read):
@@ -126,13 +126,13 @@ def test_both_files_use_the_smallest_unit(read):
         (column("987", "1.234", separator=";"), "new:3: .* ambiguous"),
         (column("1,23,4"), "new:2: .* not a number"),
         ("time,latency,failed\n1,2,true\n", "new:2: 'true' is not a number"),
-        ("time,latency\n05/04/2026 10:00,1\n", "new:2: .* not a time"),
+        ("time,latency\n05/04/2026 10:00,1\n", "new:2: .* not a valid time"),
         ("time,kind,latency\n1,read,2\n1,write,3\n", "new:3: .* several series"),
         ("time,metric,latency\n1,p50,2\n2,p99,3\n", "new:3: .* several series"),
-        (PLAIN.replace("time", "when"), "new:2: .* rename it to time"),
+        (PLAIN.replace("time", "when"), "new:2: .* rename it to `time`"),
         ('time,latency,note\n1,2,"open\n2,9,\n', "not valid CSV"),
         (b"\x1f\x8b\x08", "gunzip"),
-        (prometheus(), "without series"),
+        (prometheus(), "with no series"),
         (prometheus(({}, "1"), warnings=["a store is down"]), "partial"),
         ('{"status": "error", "error": "timeout"}', "failed .*timeout"),
         ('{"status": "success", "data": {"result": [{"metric": {}, "value": [1, "2"]}]}}', "query_range"),

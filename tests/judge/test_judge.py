@@ -67,7 +67,7 @@ def test_a_guard_that_changes_slowly_needs_more_time() -> None:
 
     problems = Judge([LATENCY]).check_before([slow], [latencies(2)])
 
-    assert problems == ["latency: changes too slowly to judge in 60 samples: plan at least 84 samples"]
+    assert problems == ["latency: changes too slowly to be judged in 60 samples; plan at least 84"]
 
 
 def test_two_samples_past_a_hard_limit_stop_the_fault() -> None:
@@ -183,7 +183,7 @@ def test_without_any_requests_nobody_knows_whether_there_are_fewer() -> None:
     judgement = judge_series([throughput], [idle], [idle])
 
     assert judgement.verdict == "inconclusive"
-    assert "0 in both groups in 60 of 60 samples, so a decrease cannot be detected" in judgement.reason
+    assert "both groups report 0 in 60 of 60 samples, so a decrease cannot be detected" in judgement.reason
 
 
 def test_many_harmed_metrics_stop_a_fault_that_has_no_guard() -> None:

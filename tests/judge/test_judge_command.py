@@ -69,9 +69,9 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
             [0.001] * 60,
             [0] * 60,
             FAIL,
-            "above 0 in 60 of 60 samples where unaffected members report 0; a percent",
+            "in 60 of 60 samples, affected members report a nonzero value while the others report 0; a percent",
         ),
-        ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "above 0 in 20 of 60 samples where unaffected"),
+        ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "in 20 of 60 samples, affected members report a nonzero"),
         ([-1] * 60, [1] * 60, UNCLEAR, "negative in 60 of 60 samples; a percentage of a negative value is meaningless"),
         ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: 5 of the 7 required"),
         (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, "required, because consecutive samples are correlated and"),
@@ -157,7 +157,7 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
 @pytest.mark.parametrize(
     ("content", "options", "message"),
     [
-        ("time,latency\nmonday,1", "", "new.csv:2: 'monday' is not a time"),
+        ("time,latency\nmonday,1", "", "new.csv:2: 'monday' is not a valid time"),
         ("time,latency\n1,fast", "", "new.csv:2: 'fast' is not a number: set latency"),
         ("time,latency\n1,2,3", "", "new.csv:2 has 3 values for 2 columns"),
         ("1,2\n3,4", "", "new.csv:1 is not a header"),
@@ -170,7 +170,7 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
         ("time,latency\n1,2", "--query {$members} --prometheus http://127.0.0.1 --header token", "NAME: VALUE"),
         ("time,latency\n1,2", "--query up", "the query up is the same for new.csv and old.csv"),
         ("time,latency\n1,2", "--query up{a='$members'}", "--query needs a server: use --prometheus"),
-        ("time,latency\n1,2", "--cloudwatch AWS/EC2/CPU", "'new.csv' is not a list of dimensions: use NAME=VALUE"),
+        ("time,latency\n1,2", "--cloudwatch AWS/EC2/CPU", "'new.csv' is not a valid list of dimensions"),
     ],
 )
 def test_each_mistake_is_one_message_with_a_suggestion(
@@ -229,7 +229,7 @@ def test_a_refused_login_names_what_can_be_set(tmp_path: Path) -> None:
     with serving(lambda _: Reply(401)) as server:
         done = compare_versions(server.url, tmp_path)
     assert done.returncode == UNCLEAR
-    assert "check PROMETHEUS_TOKEN, --header, --sigv4, or user and password in the URL" in " ".join(done.stderr.split())
+    assert "check PROMETHEUS_TOKEN, --header, --sigv4, or the username and password" in " ".join(done.stderr.split())
 
 
 @pytest.mark.parametrize(
@@ -318,7 +318,7 @@ def test_a_label_stays_text_in_the_log_of_a_pipeline(tmp_path: Path) -> None:
 def test_a_wrong_query_is_a_mistake_of_its_author(tmp_path: Path) -> None:
     answers: dict[str, Callable[[Request], Reply]] = {
         "parse error: unexpected": lambda _: Reply(400, {"status": "error", "error": "parse error: unexpected }"}),
-        "exists in only one group: aggregate them": by_label("pod", {"$members-1": 0.1, "$members-2": 0.1}),
+        "exists in only one group: aggregate the series": by_label("pod", {"$members-1": 0.1, "$members-2": 0.1}),
         "5001 metrics exceed the limit of 5000": by_label("path", dict.fromkeys(map(str, range(5001)), 0.1)),
     }
     for message, answer in answers.items():

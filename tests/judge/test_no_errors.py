@@ -54,7 +54,7 @@ def test_a_release_with_errors_fails_beside_one_without_any(
 def test_a_query_that_forgot_it_is_told_what_to_write(tmp_path: Path) -> None:
     done = judge(tmp_path, "v2", "judge", "v2", "v1", "--query", ERRORS, "--allow", "0.005")
     assert done.returncode == UNCLEAR
-    assert "errors of v1: data is missing" in done.stderr
+    assert "errors is missing data for v1" in done.stderr
     assert "--missing errors=0, or use (... or vector(0)) / ... in the query" in done.stderr
 
 
@@ -161,6 +161,4 @@ def test_who_compares_a_release_that_is_too_young_is_told_so(tmp_path: Path) -> 
     done = run_simian("judge", "new.csv", "old.csv", cwd=tmp_path)
     told = " ".join(done.stderr.split())
     assert done.returncode == UNCLEAR
-    assert (
-        "data is missing before the last 15 samples. If the release only started then, compare a shorter period" in told
-    )
+    assert "before the last 15 samples. If the release only started then, compare a shorter period" in told

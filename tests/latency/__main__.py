@@ -1,7 +1,7 @@
-"""`make latency`: slow a Service down for a minute each, and print what a client with 50 new connections a second sees.
+"""`make latency`: inject each latency into a Service for a minute, and measure it with 50 new connections per second.
 
-``share`` is that of the slow connections, with the interval in which it is in 99 of 100 cases. ``effect`` is the time
-from the start of ``simian once`` to the first slow connection, ``normal`` that from ``simian halt`` to the last one.
+``share`` is the fraction of slow connections, with the 99% interval around its expected value. ``effect`` is the time
+from the start of ``simian once`` to the first slow connection, and ``normal`` from ``simian halt`` to the last one.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ from tools.cluster.waiting import CLOCK, pause
 
 MODES: tuple[Mode, ...] = ("iptables", "nftables")
 FAULTS = ((50, 1.0), (300, 0.5), (2000, 1.0))
-FOLLOWS, WINDOW = 2.0, 0.5  # seconds in which kube-proxy follows a change; seconds that are looked at together
+FOLLOWS, WINDOW = 2.0, 0.5  # seconds: kube-proxy's propagation delay, and the aggregation window
 HEAD = (
-    f"{'kube-proxy':10} {'asked':>8} {'p50':>8} {'p99':>8} {'share':>18} {'requests':>8} {'failed':>6}"
+    f"{'kube-proxy':10} {'latency':>8} {'p50':>8} {'p99':>8} {'share':>18} {'requests':>8} {'failed':>6}"
     f" {'effect':>7} {'normal':>7}"
 )
 
 
 def measure(shop: Shop, mode: Mode, asked: int, share: float, seconds: float) -> None:
-    """Hold a fault for this time, halt it, and print a row."""
+    """Keep a fault active for ``seconds``, halt it, and print a row."""
     start = CLOCK.now().timestamp()
     command = shop.slow_down("10m", latency=asked, toxicity=share)
     pause(seconds)
@@ -48,7 +48,7 @@ def measure(shop: Shop, mode: Mode, asked: int, share: float, seconds: float) ->
 
 
 def slow_windows(results: Sequence[Result], asked: int, share: float) -> list[float]:
-    """Return the beginnings of the half seconds in which the Service was slow. A busy machine delays some requests, too."""
+    """Return the start of each half-second window in which the Service was slow, ignoring stray slow requests."""
     windows = dict[float, list[bool]]()
     for result in results:
         windows.setdefault(result.at // WINDOW * WINDOW, []).append(result.ms >= asked)
@@ -58,7 +58,7 @@ def slow_windows(results: Sequence[Result], asked: int, share: float) -> list[fl
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=60)
-    parser.add_argument("--mode", choices=MODES, help="measure only this mode of kube-proxy")
+    parser.add_argument("--mode", choices=MODES, help="measure only this kube-proxy mode")
     options = parser.parse_args()
     machine.ready()
     print(HEAD)

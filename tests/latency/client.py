@@ -1,11 +1,12 @@
-"""A client of the application. It prints a line for each request: when it began, how many ms it took, what came back.
+"""A client for the application. Prints one line per request: start time, duration in ms and response.
 
-    client.py new HOST RATE      a new connection for each of RATE requests a second, however slow the answers are
-    client.py kept HOST RATE     all requests over one connection, each after the answer to the one before
-    client.py stream HOST        one request whose answer never ends; a line for each line of it, with the ms since
-                                 the one before, or since the request
+    client.py new HOST RATE      RATE requests per second, each on a new connection, regardless of response time
+    client.py kept HOST RATE     sequential requests over one keep-alive connection
+    client.py stream HOST        one request with an endless response; prints each line received, with the ms since
+                                 the previous line, or since the request
 
-What failed prints ``-`` and the error instead of an answer. Only the standard library: it runs in the agent's image.
+A failed request prints ``-`` and the error instead of a response. Uses only the standard library, because it runs in
+the agent's image.
 """
 
 from __future__ import annotations
@@ -20,11 +21,11 @@ PATIENCE = 20.0
 def tell(start: float, answer: str) -> None:
     """Print one result."""
     taken = time.perf_counter() - start
-    print(f"{time.time() - taken:.3f} {taken * 1000:.2f} {answer}")  # noqa: TID251 - it runs without this project
+    print(f"{time.time() - taken:.3f} {taken * 1000:.2f} {answer}")  # noqa: TID251 - runs without simian_army
 
 
 async def ask(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str:
-    """Send a request, and return the body of the answer."""
+    """Send a request, and return the response body."""
     writer.write(b"GET / HTTP/1.1\r\nHost: shop\r\n\r\n")
     head = await reader.readuntil(b"\r\n\r\n")
     length = int(head.lower().partition(b"content-length: ")[2].partition(b"\r\n")[0])
@@ -32,7 +33,7 @@ async def ask(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str
 
 
 async def ask_anew(host: str) -> None:
-    """Ask over a new connection."""
+    """Send a request over a new connection."""
     start, writer = time.perf_counter(), None
     try:
         async with asyncio.timeout(PATIENCE):
@@ -46,7 +47,7 @@ async def ask_anew(host: str) -> None:
 
 
 async def new(host: str, rate: float) -> None:
-    """Ask at a steady rate."""
+    """Send requests at a constant rate."""
     begin, tasks = time.perf_counter(), set[asyncio.Task[None]]()
     for number in range(sys.maxsize):
         await asyncio.sleep(begin + number / rate - time.perf_counter())
@@ -56,7 +57,7 @@ async def new(host: str, rate: float) -> None:
 
 
 async def kept(host: str, rate: float) -> None:
-    """Ask over one connection; open another one when it ends."""
+    """Send requests over one connection, and reconnect when it closes."""
     while True:
         start = time.perf_counter()
         try:
@@ -71,7 +72,7 @@ async def kept(host: str, rate: float) -> None:
 
 
 async def stream(host: str) -> None:
-    """Read an answer that does not end; ask again when it does."""
+    """Read a streaming response, and reconnect if it ends."""
     while True:
         start = time.perf_counter()
         try:

@@ -1,4 +1,4 @@
-"""The fixture ``shop``."""
+"""The ``shop`` fixture."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tools.cluster.images import Archive
 
 @pytest.fixture(scope="session")
 def shop(built_image: Archive, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    """A Service with clients on two real nodes of its own, shared by all tests of this folder."""
+    """A Service with clients on two dedicated real nodes, shared by all tests in this directory."""
     machine.ready()
     try:
         for part in (build.plane, build.node, build.kubectl, build.toxiproxy, build.helm):

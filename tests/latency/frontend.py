@@ -1,9 +1,9 @@
-"""An application that needs other Services for its answers, and exports how long these take.
+"""An application that depends on other Services, and exports its response times.
 
     frontend.py PATIENCE NAME=HOST...
 
-It asks one Service after the other, and answers without it after PATIENCE seconds. ``/metrics`` counts the answers by
-the Service that was asked, and how many of them were fast. Only the standard library: it runs in the agent's image.
+It calls the Services round-robin, and returns a fallback after PATIENCE seconds. ``/metrics`` counts total and fast
+responses per Service. Uses only the standard library, because it runs in the agent's image.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ OK = b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s"
 
 
 class Frontend:
-    """Answers requests, and counts them."""
+    """Serves and counts requests."""
 
     def __init__(self, patience: float, services: dict[str, str]) -> None:
         self.patience, self.services, self.next = patience, services, cycle(services)
         self.answers, self.fast = Counter[str](), Counter[str]()
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Answer the requests of one connection."""
+        """Serve the requests on one connection."""
         try:
             while request := await reader.readuntil(b"\r\n\r\n"):
                 if request.startswith(b"GET /metrics"):
@@ -37,24 +37,24 @@ class Frontend:
                 writer.write(OK % (len(body), body.encode()))
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError):
-            pass  # the client left
+            pass  # the client disconnected
         finally:
             writer.close()
 
     async def answer(self) -> str:
-        """Answer one request with the help of the next Service, or without it if that takes too long."""
+        """Handle one request by calling the next Service, with a fallback if the call fails or times out."""
         start, service = time.perf_counter(), next(self.next)
         try:
             async with asyncio.timeout(self.patience):
                 answer = await ask(self.services[service])
-        except (OSError, EOFError):  # TimeoutError is one
+        except (OSError, EOFError):  # TimeoutError is an OSError
             answer = "without"
         self.answers[service] += 1
         self.fast[service] += time.perf_counter() - start <= FAST
         return answer
 
     def metrics(self) -> str:
-        """Return a histogram with one limit, as Prometheus reads it."""
+        """Return a histogram with one finite bucket, in the Prometheus text format."""
         return "".join(
             f'answer_seconds_bucket{{service="{service}",le="{limit}"}} {counts[service]}\n'
             for service in self.services
@@ -63,7 +63,7 @@ class Frontend:
 
 
 async def ask(host: str) -> str:
-    """Ask a Service over a new connection."""
+    """Call a Service over a new connection."""
     reader, writer = await asyncio.open_connection(host, 80)
     try:
         writer.write(b"GET / HTTP/1.1\r\nHost: service\r\n\r\n")
@@ -74,7 +74,7 @@ async def ask(host: str) -> str:
 
 
 async def main(patience: str, *services: str) -> None:
-    """Serve for ever."""
+    """Serve forever."""
     frontend = Frontend(float(patience), dict(service.split("=") for service in services))
     server = await asyncio.start_server(frontend.serve, "", 8080)
     await server.serve_forever()

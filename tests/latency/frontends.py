@@ -1,4 +1,4 @@
-"""Applications that need the Service ``search``, with clients, and a real Prometheus and Alertmanager that watch them."""
+"""Applications that depend on the ``search`` Service, their clients, and a real Prometheus and Alertmanager."""
 
 from __future__ import annotations
 
@@ -25,21 +25,21 @@ from tools.cluster.plane import CORE
 from tools.cluster.waiting import CLOCK, until
 
 PATIENCE = {"resilient": 0.1, "fragile": 30.0, "quiet": 0.1}
-"""The applications, and after how many seconds each answers without a Service that is slow."""
+"""Each application's timeout in seconds, after which it responds without the slow Service."""
 
 OTHER = "stock"
-"""The Service that they need too, and that stays fast."""
+"""The applications' other dependency, which stays fast."""
 
 LATENCY = 2000
 BUCKET = 3
-"""Seconds that a rate covers, and that are between two samples of the judge."""
+"""The rate window and the judge's sampling interval, in seconds."""
 
 TOO_SLOW = 0.25
-"""The share of slow answers that is too much."""
+"""The threshold for the fraction of slow responses."""
 
 
 def slow_share(services: str, matchers: str = "", by: str = "") -> str:
-    """Return a PromQL query for the share of slow answers, among those for which these Services were asked."""
+    """Return a PromQL query for the fraction of slow responses among those that called these Services."""
     fast, every = (
         f"sum {by}(rate(answer_seconds_bucket{{service=~'{services}',le='{limit}'{matchers}}}[{BUCKET}s]))"
         for limit in ("1.0", "+Inf")
@@ -49,9 +49,9 @@ def slow_share(services: str, matchers: str = "", by: str = "") -> str:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """What ``simian once`` printed, its exit code, and what the ledger has of it.
+    """The exit code, output and ledger events of ``simian once``.
 
-    ``restored`` is when the Service was as before, in seconds since 1970.
+    ``restored`` is the Unix time at which the Service was restored.
     """
 
     code: int
@@ -61,23 +61,23 @@ class Run:
 
     @property
     def conclusion(self) -> Conclusion:
-        """Whether the steady state held, and what the judge found."""
+        """Whether the steady state held, and the judge's verdict."""
         conclusion = read_record(self.events).steady_state
         assert conclusion, self.said
         return conclusion
 
     def first_bad_sample(self) -> float:
-        """Return when a probe of the steady state had its first bad answer."""
+        """Return the time of the first failing sample of a steady-state probe."""
         measured = [measurement_of(event.data) for event in self.events if event.phase is Phase.MEASURED]
         return min(sample.at for found in measured for sample in found.samples if sample.fine is False)
 
 
 @dataclass(slots=True)
 class Frontends:
-    """The applications ``resilient``, ``fragile`` and ``quiet``, each with a client that sends 20 requests a second.
+    """The applications ``resilient``, ``fragile`` and ``quiet``, each with a client that sends 20 requests per second.
 
-    They ask ``search`` and ``stock`` in turn. ``programs`` are Prometheus and Alertmanager, which watch them ``since``
-    then and have the URLs ``prometheus`` and ``alertmanager``.
+    They call ``search`` and ``stock`` alternately. ``programs`` are the Prometheus and Alertmanager binaries,
+    ``prometheus`` and ``alertmanager`` are their URLs, and ``since`` is when monitoring began.
     """
 
     shop: Shop
@@ -102,7 +102,7 @@ class Frontends:
         until("all applications to be fast", lambda: all(map(self._is_fast, PATIENCE)))
 
     def _is_fast(self, name: str) -> bool:
-        with suppress(PlatformError):  # Prometheus may still start
+        with suppress(PlatformError):  # Prometheus may still be starting
             return [share for _, share in self._slow_shares(name, CLOCK.now().timestamp() - BUCKET)] == [0]
         return False
 
@@ -135,7 +135,7 @@ class Frontends:
         return str(found["spec"]["clusterIP"])
 
     def steady_state(self, name: str, *, tolerated: bool = False) -> str:
-        """Return the steady state of a monkey: few answers of this application are slow, and there is no alert."""
+        """Return a monkey's steady state: few of this application's responses are slow, and no alert is firing."""
         query, more = slow_share(".*", f",app='{name}'"), f"tolerated: {str(tolerated).lower()}"
         return (
             f"steady_state: [{{prometheus: '{self.prometheus}', query: \"{query}\", max: {TOO_SLOW}, {more}}}, "
@@ -143,17 +143,17 @@ class Frontends:
         )
 
     def judge(self, name: str) -> str:
-        """Return the judge of a monkey. It compares answers that need the slow Service with those that need the other."""
+        """Return a monkey's judge, which compares responses that call the slow Service with the other responses."""
         query = slow_share("$members", f",app='{name}'")
         metric = f'{{name: slow answers, query: "{query}", allow: {TOO_SLOW}, limit: {2 * TOO_SLOW}}}'
         return f"judge: {{prometheus: '{self.prometheus}', every: {BUCKET}s, control: [{OTHER}], metrics: [{metric}]}}"
 
     def first_bad_bucket(self, name: str, since: float) -> float:
-        """Return the end of the first sample in which the judge sees that this application is hurt."""
+        """Return the end of the first sample in which the judge sees this application degraded."""
         return next(start + BUCKET for start, share in self._slow_shares(name, since) if share > 2 * TOO_SLOW)
 
     def _slow_shares(self, name: str, since: float) -> list[tuple[float, float]]:
-        """Return the share of slow answers among those that need ``search``, with the start of each sample."""
+        """Return each sample's start time and its fraction of slow responses among those that call ``search``."""
         now = CLOCK.now().timestamp()
         buckets = Buckets.until(now, BUCKET, int((now - since) / BUCKET))
         found = read_prometheus(server(self.prometheus), slow_share(SERVICE, f",app='{name}'"), buckets)
@@ -163,7 +163,7 @@ class Frontends:
     def slow_down(self, folder: Path, hold: str, *checks: str, react: Callable[[], object] = lambda: None) -> Run:
         """Run ``simian once`` with a monkey that slows ``search`` down; call ``react`` as soon as it is slow."""
         monkey = f"use: latency, select: {{labels: app={SERVICE}}}, hold: {hold}, with: {{latency: {LATENCY}}}"
-        until("the proxy pods of the fault before to go", lambda: not self.shop.proxy_pods())
+        until("the previous fault's proxy pods to be deleted", lambda: not self.shop.proxy_pods())
         with ThreadPoolExecutor(1) as pool:
             restored = pool.submit(self._follow, react)
             run = self.run(folder, monkey, *checks)
@@ -171,7 +171,7 @@ class Frontends:
             return Run(run.code, run.said, run.events, restored.result())
 
     def _follow(self, react: Callable[[], object]) -> float:
-        """Return when the Service was as before."""
+        """Call ``react`` once the Service is switched, and return the time at which it is restored."""
 
         def selector() -> object:
             return self.shop.service()["spec"]["selector"]
@@ -179,7 +179,7 @@ class Frontends:
         before = selector()
         until("the Service to be switched", lambda: selector() != before)
         react()
-        until("the Service to be as before", lambda: selector() == before, 150)
+        until("the Service to be restored", lambda: selector() == before, 150)
         return CLOCK.now().timestamp()
 
     def run(self, folder: Path, *monkey: str) -> Run:

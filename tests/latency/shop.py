@@ -1,8 +1,8 @@
 """The application that is slowed down: an HTTP server that keeps connections open and can stream.
 
-``/`` answers with the pod's name; ``/stream`` sends a line every 0.1 s until the client leaves. It goes on for some
-seconds after SIGTERM, so that nobody is cut off while kube-proxy still sends connections to it. Only the standard
-library: it runs in the agent's image.
+``/`` returns the pod's name; ``/stream`` sends a line every 0.1 s until the client disconnects. The server keeps
+running for a few seconds after SIGTERM, so that no client is cut off while kube-proxy still routes connections to it.
+Uses only the standard library, because it runs in the agent's image.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ GOODBYE = 4.0
 
 
 async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Answer the requests of one connection."""
+    """Serve the requests on one connection."""
     name = os.environ["HOSTNAME"].encode()
     try:
         while request := await reader.readuntil(b"\r\n\r\n"):
@@ -28,13 +28,13 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
             writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(name), name))
             await writer.drain()
     except (OSError, asyncio.IncompleteReadError):
-        pass  # the client left
+        pass  # the client disconnected
     finally:
         writer.close()
 
 
 async def main() -> None:
-    """Serve until some seconds after SIGTERM."""
+    """Serve until a few seconds after SIGTERM."""
     told = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, told.set)
     await asyncio.start_server(serve, "", 8080, backlog=1024)

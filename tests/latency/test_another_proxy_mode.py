@@ -1,4 +1,4 @@
-"""A Service becomes slow where kube-proxy uses nftables, too. All other tests here run it with iptables."""
+"""Latency injection also works with kube-proxy in nftables mode. All other tests here use iptables mode."""
 
 from __future__ import annotations
 

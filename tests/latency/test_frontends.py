@@ -1,4 +1,4 @@
-"""Whether an application survives that a Service it needs is slow: a real Prometheus and Alertmanager watch it."""
+"""Test whether an application tolerates a slow dependency, as monitored by a real Prometheus and Alertmanager."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ def short_end(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def judged(frontends: Frontends, monkeypatch: pytest.MonkeyPatch) -> Frontends:
-    """The applications, once they were measured for long enough to compare them."""
+    """The applications, once they have enough metric history for a comparison."""
     monkeypatch.setattr(comparison, "BEFORE", HISTORY)
-    monkeypatch.setattr(PrometheusMetrics, "delay", 0.5)  # Prometheus reads them twice a second
+    monkeypatch.setattr(PrometheusMetrics, "delay", 0.5)  # Prometheus scrapes them twice per second
     monkeypatch.setattr(measuring, "EVERY", 0.25)
     enough = frontends.since + BUCKET * (HISTORY + 2)
     until(f"{HISTORY} samples", lambda: CLOCK.now().timestamp() > enough, 60 + BUCKET * HISTORY)
@@ -61,7 +61,7 @@ def test_a_fault_without_effect_proves_nothing(frontends: Frontends, tmp_path: P
     run = frontends.run(tmp_path, cut_off, frontends.steady_state("fragile"))
     assert (run.code, run.conclusion.result) == (INCONCLUSIVE, "inconclusive"), run.said
     assert "the fault had no effect" in run.conclusion.reason
-    assert "no known network plugin enforces policies here" in run.conclusion.reason
+    assert "no known network plugin enforces policies in this cluster" in run.conclusion.reason
 
 
 def test_the_judge_fails_a_fragile_application_and_ends_the_fault(judged: Frontends, tmp_path: Path) -> None:

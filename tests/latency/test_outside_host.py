@@ -1,4 +1,4 @@
-"""A host outside of the cluster is slow for a while. Its clients find it with CoreDNS, and none of them fails."""
+"""Inject latency into a host outside the cluster. Its clients resolve it through CoreDNS, and no request fails."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.alone]
 HOST, HOST_ADDRESS = "db.example.com", "192.0.2.10"
 CLIENT = "outside"
 TTL = 10
-"""Seconds for which clients may go by an earlier answer of CoreDNS."""
+"""Seconds for which clients may use a cached CoreDNS response."""
 
 COREFILE = """\
 . {{
@@ -61,7 +61,7 @@ monkeys:
 
 @pytest.fixture
 def client(shop: Shop) -> Iterator[str]:
-    """The pod that asks the host over 20 new connections a second, by the name of the Service ``database``."""
+    """A pod that opens 20 connections per second to the host, using the name of the ``database`` Service."""
     try:
         build.coredns()
     except build.CannotBuildError as error:
@@ -73,14 +73,14 @@ def client(shop: Shop) -> Iterator[str]:
     shop.node.admin.create(services, {"metadata": {"name": "database", "labels": OPTED_IN}, "spec": spec})
     program = shop.python("client.py", "new", f"database.{SPACE}.svc.cluster.local", "20")
     shop.node.pod(SPACE, CLIENT, pod_spec(program), OPTED_IN)
-    until("the client to have answers", lambda: any(result.pod for result in shop.results(CLIENT)))
+    until("the client to receive responses", lambda: any(result.pod for result in shop.results(CLIENT)))
     yield CLIENT
     shop.node.admin.delete(f"{CORE}/namespaces/{SPACE}/pods/{CLIENT}")
     shop.node.admin.delete(f"{services}/database")
 
 
 def serve_outside(node: Node) -> None:
-    """Answer HTTP requests at an address that is no node's."""
+    """Serve HTTP at an address that is not a node address."""
     (node.folder / "outside").mkdir()
     (node.folder / "outside/index.html").write_text("outside")
     node.run("ip", "address", "add", f"{HOST_ADDRESS}/32", "dev", "node0")
@@ -106,10 +106,10 @@ def test_it_is_slow_for_its_clients_and_then_as_fast_as_before(shop: Shop, clien
     assert done.returncode == 0, done.stdout
     assert "asked 200 ms; measured p50" in " ".join(done.stdout.split())
     reverted = shop.results(client)[-1].at
-    until("nobody to go by an earlier answer", lambda: shop.results(client, reverted + TTL + 1))
+    until("cached DNS responses to expire", lambda: shop.results(client, reverted + TTL + 1))
 
     results = shop.results(client, start)
     assert errors(results) == []
     assert len([result for result in results if result.ms >= 200]) > 100
     later = [result.ms for result in results if result.at > reverted + 1]
-    assert median(later) < 100, "from then on the proxy pods only pass connections on"
+    assert median(later) < 100, "after the revert, the proxy pods only forward connections"

@@ -14,13 +14,13 @@ from tools.cluster.waiting import CLOCK, pause, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.alone]
 FOLLOWS = 2.0
-"""Seconds in which kube-proxy follows a change of the Service."""
+"""Seconds that kube-proxy needs to apply a change to the Service."""
 
 END_STEP = 1.5
-"""Seconds that a proxy pod on a busy node needs to see that the time is over and to end the delay."""
+"""Seconds that a proxy pod on a busy node needs to detect that the deadline has passed and remove the latency."""
 
 MEASURED = 6.0
-"""Seconds whose requests are looked at. The time of a fault would not do: proxy pods start in it, too."""
+"""The measurement window in seconds. The fault's duration is unsuitable, because it includes proxy pod startup."""
 
 
 @pytest.mark.parametrize(("asked", "share"), [(50, 1.0), (300, 0.5), (2000, 1.0)])
@@ -37,9 +37,9 @@ def test_new_connections_are_as_slow_as_asked_and_no_request_fails(shop: Shop, a
     during = shop.results("new", begin, begin + MEASURED)
     slow = [result for result in during if result.ms >= asked]
     assert min(result.ms for result in slow) <= asked + 5, (
-        "a busy machine adds to the others; `make latency` has the p50"
+        "a busy machine delays the other requests further; `make latency` reports the p50"
     )
-    assert abs(len(slow) / len(during) - share) <= 4 * (share * (1 - share) / len(during)) ** 0.5, "chance: 1 in 15,000"
+    assert abs(len(slow) / len(during) - share) <= 4 * (share * (1 - share) / len(during)) ** 0.5, "flakes 1 in 15,000"
     assert median(shop.results("new", CLOCK.now().timestamp() - FOLLOWS)) < asked
     for client in ("new", "kept", "stream"):
         assert errors(shop.results(client, start)) == []
@@ -55,7 +55,7 @@ def test_who_is_on_call_reads_how_to_stop_it(shop: Shop) -> None:
     before = shop.service()
     command = shop.slow_down("10m", latency=300)
     described = {
-        name: until("the test to be told", lambda name=name: told(shop, name), 30)
+        name: until("the fault's event", lambda name=name: told(shop, name), 30)
         for name in (f"service/{SERVICE}", f"deployment/{SERVICE}")
     }
     typed = [stop_command_in(text) for text in described.values()]
@@ -67,7 +67,7 @@ def test_who_is_on_call_reads_how_to_stop_it(shop: Shop) -> None:
 
 
 def told(shop: Shop, name: str) -> str:
-    """Return what `kubectl describe` says of an object, once it tells of a fault."""
+    """Return an object's `kubectl describe` output if it reports a fault, or an empty string."""
     text = shop.node.kubectl("describe", "-n", SPACE, name)
     return text if "FaultInjected" in text else ""
 
@@ -83,7 +83,7 @@ def test_traffic_goes_on_when_proxy_pods_are_killed_and_is_normal_in_time(shop: 
     command.wait()
     pause(FOLLOWS)
 
-    # the other pod answers until kube-proxy knows that one is gone
+    # the other pod serves requests until kube-proxy detects that one is gone
     assert {result.at for result in errors(shop.results("new", command.since)) if result.at > killed + 5} == set()
     assert median(shop.results("new", killed + 5, command.reverts)) >= 300
     assert median(shop.results("new", CLOCK.now().timestamp() - FOLLOWS)) < 300
@@ -102,11 +102,11 @@ def test_traffic_is_normal_in_time_although_agent_watchdog_and_api_server_were_k
     left = shop.service()
     done = command.fleet.simian("revert", "--all")  # before anything can fail: the next tests need the Service
 
-    after = shop.results("new", command.deadline + END_STEP, restarted)  # then the machine is busy with the start
+    after = shop.results("new", command.deadline + END_STEP, restarted)  # the restart then loads the machine
     assert errors(after) == []
-    assert max(result.ms for result in after) < 1000, "not one is delayed"
+    assert max(result.ms for result in after) < 1000, "no request is delayed"
     assert min(result.ms for result in shop.results("new", command.since + FOLLOWS, command.reverts)) >= 1000
-    assert left != before, "nobody could restore it"
+    assert left != before, "no process was able to restore the Service"
     assert done.returncode == 0, done.stderr
     assert shop.service() == before
 
@@ -114,7 +114,7 @@ def test_traffic_is_normal_in_time_although_agent_watchdog_and_api_server_were_k
 def test_a_release_is_upgraded_while_it_is_held_and_that_ends_the_fault(shop: Shop) -> None:
     before = shop.service()
     command = shop.slow_down("2m", latency=100)
-    until("its effect to be seen", lambda: "observed" in command.part.log.read_text())
+    until("the fault's effect to be observed", lambda: "observed" in command.part.log.read_text())
 
     shop.node.kubectl("rollout", "restart", f"deployment/{SERVICE}", "-n", SPACE)
     shop.node.settle(SPACE)
@@ -126,17 +126,17 @@ def test_a_release_is_upgraded_while_it_is_held_and_that_ends_the_fault(shop: Sh
 
 def test_clients_fail_only_while_the_service_has_no_pod(shop: Shop) -> None:
     command = shop.slow_down("2m", latency=100)
-    until("its effect to be seen", lambda: "observed" in command.part.log.read_text())
+    until("the fault's effect to be observed", lambda: "observed" in command.part.log.read_text())
     shop.expose("direct", "10.96.0.51")
     shop.ask("direct", "new", "10.96.0.51", "20")
 
     shop.scale(0)
-    pause(8)  # the pods end four seconds after they are told to
+    pause(8)  # the pods exit four seconds after SIGTERM
     shop.scale(3)
     pause(2 * FOLLOWS)
     now = CLOCK.now().timestamp()
 
-    assert median(shop.results("new", now - FOLLOWS, now)) >= 100, "the fault goes on"
+    assert median(shop.results("new", now - FOLLOWS, now)) >= 100, "the fault is still active"
     slow = [result.at for result in errors(shop.results("new", command.since, now))]
     direct = [result.at for result in errors(shop.results("direct", before=now))]
     assert min(direct) - 1 < min(slow)
@@ -147,10 +147,10 @@ def test_clients_fail_only_while_the_service_has_no_pod(shop: Shop) -> None:
 
 def test_a_pod_that_vanishes_without_a_word_delays_only_those_that_are_led_to_it(shop: Shop) -> None:
     command = shop.slow_down("40s", latency=100)
-    until("its effect to be seen", lambda: "observed" in command.part.log.read_text())
+    until("the fault's effect to be observed", lambda: "observed" in command.part.log.read_text())
     address = shop.node.pods(SPACE, f"app={SERVICE}")[0]["status"]["podIP"]
 
-    # only the kubelet still gets its answers, so that it stays ready
+    # only the kubelet still receives the pod's responses, so the pod stays ready
     rule = ("PREROUTING", "-s", address, "-m", "addrtype", "!", "--dst-type", "LOCAL", "-j", "DROP")
     shop.node.run("iptables", "-t", "raw", "-I", *rule)
     vanished = CLOCK.now().timestamp()
@@ -160,7 +160,7 @@ def test_a_pod_that_vanishes_without_a_word_delays_only_those_that_are_led_to_it
 
     times = sorted(result.ms for result in shop.results("new", vanished + 1, vanished + 7))
     assert errors(shop.results("new", vanished, vanished + 7)) == []
-    assert 0.2 < sum(time >= 1000 for time in times) / len(times) < 0.5, "one pod of three"
+    assert 0.2 < sum(time >= 1000 for time in times) / len(times) < 0.5, "one of three pods"
     assert times[len(times) * 9 // 10] < 3000
 
 
@@ -177,12 +177,12 @@ def test_clients_that_connect_during_the_fault_and_stay_are_slow_and_survive_its
     assert median([result for result in kept if result.at < command.reverts - 1]) >= 300
     assert median([result for result in kept if result.at > command.deadline]) < 300
     assert stream[0].ms >= 300
-    assert max(result.ms for result in stream[1:]) < 5000, "its lines come later, but as often as before"
+    assert max(result.ms for result in stream[1:]) < 5000, "lines are delayed, but arrive at the same rate"
 
 
 def test_nothing_is_left_of_a_service_that_is_deleted_while_it_is_held(shop: Shop) -> None:
     command = shop.slow_down("2m", latency=100)
     shop.node.kubectl("delete", "service", SERVICE, "-n", SPACE)
     assert "the service is gone" in command.wait()
-    until("all that was created to go", lambda: not shop.proxy_pods())
+    until("the proxy pods to be deleted", lambda: not shop.proxy_pods())
     shop.release("upgrade")

@@ -1,4 +1,4 @@
-"""A shop on two real nodes, clients that ask it all the time, and a fleet that slows it down."""
+"""A shop on two real nodes, clients that send it requests continuously, and a fleet that slows it down."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ MANIFEST = {
     "spec": {"clusterIP": ADDRESS, "selector": {"app": SERVICE}, "ports": [{"port": 80, "targetPort": 8080}]},
 }
 RATE = 50
-"""New connections a second of the client ``new``."""
+"""Connections per second opened by the ``new`` client."""
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What a client saw of one request: when it began (Unix time), how many ms it took, and who answered."""
+    """The result of one request: its start (Unix time), its duration in ms, and the pod that responded."""
 
     at: float
     ms: float
@@ -53,7 +53,7 @@ class Result:
 
 @dataclass(slots=True)
 class Command:
-    """A running ``simian once``, the time since when the Service leads to the proxy pods, and the fault's deadline."""
+    """A running ``simian once``, the time the Service was switched to the proxy pods, and the fault's deadline."""
 
     fleet: Fleet
     part: Part
@@ -62,7 +62,7 @@ class Command:
 
     @property
     def reverts(self) -> float:
-        """When a living agent begins to revert the fault."""
+        """The time at which a running agent starts to revert the fault."""
         return self.deadline - REVERT_SECONDS
 
     def wait(self) -> str:
@@ -73,10 +73,10 @@ class Command:
 
 @dataclass(slots=True)
 class Shop:
-    """The Service ``shop/search`` over three pods, and the fleet that may slow it down.
+    """The Service ``shop/search``, backed by three pods, and the fleet that may slow it down.
 
-    Three clients ask it all the time: ``new`` over a new connection for each request, ``kept`` over one that it keeps
-    open, ``stream`` for an answer that never ends.
+    Three clients call it continuously: ``new`` opens a connection per request, ``kept`` uses one keep-alive
+    connection, and ``stream`` reads an endless response.
     """
 
     node: Node
@@ -84,33 +84,33 @@ class Shop:
     folder: Path = Path()
 
     def open(self) -> None:
-        """Create everything, and wait until the clients get answers."""
+        """Create everything, and wait until the clients receive responses."""
         self.node.namespace(SPACE, RESTRICTED | OPTED_IN)
         self.node.workload(SPACE, SERVICE, 3, OPTED_IN, self.python("shop.py"))
-        self.node.admin.delete(f"{CORE}/namespaces/{SPACE}/services/{SERVICE}")  # the release has it
+        self.node.admin.delete(f"{CORE}/namespaces/{SPACE}/services/{SERVICE}")  # the Helm release owns it
         self.release("install")
         self.node.settle(SPACE)
         for words in (("new", ADDRESS, str(RATE)), ("kept", ADDRESS, "10"), ("stream", ADDRESS)):
             self.ask(words[0], *words)
 
     def ask(self, client: str, *words: str) -> None:
-        """Start another client, with the words that ``client.py`` takes; returns when it gets answers."""
+        """Start another client, with these ``client.py`` arguments, and wait until it receives responses."""
         self.node.pod(SPACE, client, pod_spec(self.python("client.py", *words)), OPTED_IN)
-        until(f"answers to the client {client}", lambda: self.results(client))
+        until(f"the client {client} to receive responses", lambda: self.results(client))
 
     def expose(self, name: str, address: str) -> None:
-        """Create another Service over the same pods."""
+        """Create another Service that selects the same pods."""
         spec = {**MANIFEST["spec"], "clusterIP": address}  # type: ignore[dict-item]
         self.node.admin.create(f"{CORE}/namespaces/{SPACE}/services", {"metadata": {"name": name}, "spec": spec})
 
     def scale(self, replicas: int) -> None:
-        """Scale the application; returns when all its pods are ready, or gone."""
+        """Scale the application, and wait until all its pods are ready or deleted."""
         self.node.kubectl("scale", f"deployment/{SERVICE}", "-n", SPACE, f"--replicas={replicas}")
         self.node.settle(SPACE)
-        until("the pods to be there", lambda: len(self.node.pods(SPACE, f"app={SERVICE}")) == replicas)
+        until("the pod count to match", lambda: len(self.node.pods(SPACE, f"app={SERVICE}")) == replicas)
 
     def release(self, command: str) -> None:
-        """Run ``helm install`` or ``helm upgrade`` with a chart that has the Service."""
+        """Run ``helm install`` or ``helm upgrade`` with a chart that contains the Service."""
         chart = self.folder / "chart"
         (chart / "templates").mkdir(parents=True, exist_ok=True)
         (chart / "Chart.yaml").write_text("{apiVersion: v2, name: shop, version: 1.0.0}")
@@ -120,7 +120,7 @@ class Shop:
         assert done.returncode == 0, done.stderr
 
     def service(self) -> dict[str, Any]:
-        """Return the Service, without what counts its versions."""
+        """Return the Service, without its resourceVersion and managedFields timestamps."""
         service = self.node.admin.get(f"{CORE}/namespaces/{SPACE}/services/{SERVICE}")
         del service["metadata"]["resourceVersion"]
         for owner in service["metadata"]["managedFields"]:
@@ -128,7 +128,7 @@ class Shop:
         return service
 
     def results(self, client: str, since: float = 0.0, before: float = float("inf")) -> list[Result]:
-        """Return what a client saw of the requests that it sent in this time."""
+        """Return the results of the requests that a client sent in this time range."""
         lines = self.node.kubectl("logs", "-n", SPACE, client).splitlines()
         return [result for result in map(parse, lines) if since <= result.at < before]
 
@@ -137,9 +137,9 @@ class Shop:
         return self.node.pods(SPACE, PROXIES)
 
     def slow_down(self, hold: str, **params: object) -> Command:
-        """Run ``simian once slow-search --target shop/search``; return when the Service leads to the proxy pods."""
-        until("the proxy pods of the fault before to go", lambda: not self.proxy_pods())
-        # with a new ledger: after a failed run, a fleet injects nothing until its cause is recorded
+        """Run ``simian once slow-search --target shop/search``; wait until the Service routes to the proxy pods."""
+        until("the previous fault's proxy pods to be deleted", lambda: not self.proxy_pods())
+        # use a new ledger: after a failed run, a fleet injects nothing until its cause is recorded
         fleet = Fleet(Path(mkdtemp(dir=self.folder)), self.node.kubeconfig)
         fleet.config.write_text(self._config(fleet, hold, params))
         before = self.service()["spec"]["selector"]
@@ -155,13 +155,13 @@ class Shop:
         return Command(fleet, part, CLOCK.now().timestamp(), mark.deadline.timestamp())
 
     def kill_agents(self, command: Command) -> None:
-        """Kill the command and its watchdog, so that nobody on this machine knows of the fault."""
+        """Kill the command and its watchdog, so that no process on this machine knows about the fault."""
         command.part.kill()
         for pid in processes(command.fleet.folder, "watchdog"):
             os.kill(pid, signal.SIGKILL)
 
     def kill_containers(self, pod: Mapping[str, Any], *names: str) -> None:
-        """Kill the processes in containers of a pod."""
+        """Kill the processes in a pod's named containers."""
         status = pod["status"]
         for one in [*status["containerStatuses"], *status.get("initContainerStatuses", ())]:
             if one["name"] in names:
@@ -169,7 +169,7 @@ class Shop:
                 self.node.run("sh", "-c", f"kill -KILL $(cat {group}/cgroup.procs)")
 
     def python(self, program: str, *words: str) -> dict[str, Any]:
-        """Return a container that runs a program of this folder."""
+        """Return a container that runs a program from this directory."""
         text = (PROGRAMS / program).read_text()
         return {**container("app", "python3", "-u", "-c", text, *words), "image": self.agent_image}
 
@@ -200,7 +200,7 @@ monkeys:
 
 @contextmanager
 def open_shop(agent: Archive, folder: Path, mode: Mode = "iptables") -> Iterator[Shop]:
-    """Start two nodes with the shop; ``folder`` is for the fleets that slow it down."""
+    """Start two nodes with the shop; ``folder`` holds the fleets that slow it down."""
     with Node(machines=2, mode=mode) as node:
         toxiproxy = Archive(TOXIPROXY, node.folder / "toxiproxy.tar")
         write_toxiproxy(toxiproxy.path, TOXIPROXY, build.toxiproxy())
@@ -212,7 +212,7 @@ def open_shop(agent: Archive, folder: Path, mode: Mode = "iptables") -> Iterator
 
 
 def parse(line: str) -> Result:
-    """Read a line of ``client.py``."""
+    """Parse a line of ``client.py`` output."""
     at, ms, pod, *error = line.split(" ", 3)
     return Result(float(at), float(ms), "" if pod == "-" else pod, " ".join(error))
 
@@ -223,7 +223,7 @@ def errors(results: Sequence[Result]) -> list[Result]:
 
 
 def median(results: Sequence[Result]) -> float:
-    """Return the p50 of the requests, in the second in which it was lowest: a busy machine only adds to it."""
+    """Return the lowest per-second p50 of the response times, because a busy machine can only increase it."""
     seconds = dict[int, list[float]]()
     for result in results:
         seconds.setdefault(int(result.at), []).append(result.ms)

@@ -62,5 +62,5 @@ def test_a_file_that_is_deleted_or_replaced_is_noticed_before_another_can_lock_t
 
 def test_a_folder_that_cannot_be_written_is_told_with_its_fix(tmp_path: Path) -> None:
     mine = RenewedLease(FileLeaseStore(tmp_path / "no" / "simian.db.lock", "me@here", CLOCK), CLOCK, 15.0, 2.0)
-    with pytest.raises(NotLeader, match="No such file or directory: give this user write permission"):
+    with pytest.raises(NotLeader, match="No such file or directory; give this user write permission"):
         mine.acquire()

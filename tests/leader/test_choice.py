@@ -84,7 +84,7 @@ def test_just_before_a_renewal_there_is_still_time_for_an_act(tmp_path: Path) ->
 @pytest.mark.parametrize(
     ("kubernetes", "more", "expected"),
     [
-        (KUBERNETES, "leader: {duration: 9s}\n", "leader.duration: a request may take 5 s, .* use 10s or more"),
+        (KUBERNETES, "leader: {duration: 9s}\n", "leader.duration: a request may take up to 5s, .* use 10s or more"),
         (KUBERNETES, "leader: {duration: 20s, renew: 10s}\n", "leader.duration: .* use 30s or more"),
         (KUBERNETES, "leader: {duration: 2m}\n", "leader.duration: .*1 min"),
         (KUBERNETES, "leader: {renew: 0s}\n", "leader.renew: "),
@@ -92,7 +92,7 @@ def test_just_before_a_renewal_there_is_still_time_for_an_act(tmp_path: Path) ->
         (
             KUBERNETES,
             "  aws: {regions: [eu-west-1], timeout: 55s}\n",
-            "platforms: a request may take 58 s, .* set a shorter timeout for each platform",
+            "platforms: a request may take up to 58s, .* set a shorter timeout for each platform",
         ),
         (
             "{embedded: true}",

@@ -36,7 +36,7 @@ PROMISE = 5.0
         (PASSWORD, "sesame", "correct user and password"),
         ("/test_", "/none_", "CREATE DATABASE"),
         (PASSWORD, "open@sesame", "%40"),
-        ("127.0.0.1:", "127.0.0.1:sesame", "not a database URL"),
+        ("127.0.0.1:", "127.0.0.1:sesame", "not a valid database URL"),
         ("postgresql:", "mysql:", "postgresql://"),
         ("postgresql:", "postgresql+psycopg2:", "postgresql://"),
     ],

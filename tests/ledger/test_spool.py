@@ -102,7 +102,7 @@ def test_a_spool_that_cannot_be_written_says_why(spool: FileSpool, monkeypatch: 
 
     with pytest.raises(LedgerError, match="write permission"):
         replace(spool, path=spool.path / "nowhere" / "spool").add(*reverted("a"))
-    with pytest.raises(LedgerError, match="not JSON"):
+    with pytest.raises(LedgerError, match="cannot be serialised as JSON"):
         spool.add(note(data={"odd": object()}))
     spool.add(*reverted("a"))
     monkeypatch.setattr("simian_army.ledger.spool._write", full)

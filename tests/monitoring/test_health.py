@@ -114,7 +114,7 @@ def test_an_agent_that_does_not_answer_is_unhealthy(
     assert json.loads(capsys.readouterr().out)["checks"][0]["value"].startswith(f"no response from 127.0.0.1:{port}")
     with socket.create_server(("127.0.0.1", 0)) as hanging:
         assert health(config=configure(tmp_path, f'{{listen: "127.0.0.1:{hanging.getsockname()[1]}"}}')) == 1
-    with pytest.raises(UsageError, match="observe.listen is not set"):
+    with pytest.raises(UsageError, match="`observe.listen` is not set"):
         health(config=configure(tmp_path, '{listen: ""}'))
 
 

@@ -45,7 +45,7 @@ def test_a_fault_that_was_stopped_says_by_whom_on_one_line() -> None:
     stopped, message = told(run_on(node(), (Phase.REVERTED, {"why": reason})))[1]
     assert stopped == "FaultStopped"
     assert message.startswith(
-        "A test by Simian Army was stopped: node-cordon on node n1: reverted by ann: the shop is "
+        "A test by Simian Army (node-cordon on node n1) was stopped: reverted by ann: the shop is "
     )
     assert message.isprintable()
 
@@ -54,7 +54,7 @@ def test_a_fault_that_cannot_be_reverted_is_a_warning() -> None:
     events = run_on(node(), (Phase.STUCK, {"detail": "the server refuses it"}))
     stuck = list(events_of_run("shop-eu", events, events[-1:]))
     assert [(event.reason, event.is_warning) for event in stuck] == [("FaultStuck", True)]
-    assert "could not be reverted yet: node-cordon on node n1: the server refuses it" in stuck[0].message
+    assert "(node-cordon on node n1) could not be reverted yet: the server refuses it" in stuck[0].message
 
 
 def test_the_command_is_whole_however_long_the_rest_is() -> None:

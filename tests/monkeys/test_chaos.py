@@ -78,9 +78,9 @@ def test_the_fault_of_a_target_depends_on_the_seed_alone(seed: int, selected: li
         ({"faults": [{"fault": "exec", "wieght": 2}]}, "faults[0]: 'wieght' is not one of fault, weight, params; did you mean weight?"),
         ({"faults": [{"fault": "exec", "weight": 0}]}, "faults[0].weight: 0 is not a whole number from 1 to 1000000"),
         ({"faults": [{"fault": "exec", "params": 3}]}, "faults[0].params: 3 is not a mapping"),
-        ({"faults": [DELETE], "fault": "exec"}, "faults: cannot be combined with fault; move fault into the list of faults"),
-        ({"labels": "kubemonkey"}, "labels: 'kubemonkey' is not supported; the only value is kube-monkey"),
-        ({"labels": "kube-monkey", "mode": "all"}, "labels: cannot be combined with mode"),
+        ({"faults": [DELETE], "fault": "exec"}, "faults: cannot be combined with `fault`; move `fault` into the `faults` list"),
+        ({"labels": "kubemonkey"}, "labels: 'kubemonkey' is not supported; the only valid value is kube-monkey"),
+        ({"labels": "kube-monkey", "mode": "all"}, "labels: cannot be combined with `mode`"),
     ],
 )  # fmt: skip
 def test_an_invalid_parameter_is_named_with_what_is_allowed(arguments: dict[str, Any], message: str) -> None:

@@ -93,7 +93,7 @@ def test_a_limit_counts_as_a_request() -> None:
         found = find(workload(**{CONTAINERS: [container(resources=resources)]}))
         return "".join(finding.detail for finding in found)
 
-    assert "no resource requests: app (cpu and memory); set resources.requests." in missing({})
+    assert "no resource requests for container app (cpu and memory); set resources.requests." in missing({})
     assert "app (cpu)" in missing({"limits": {"memory": "1Gi"}})
     assert missing({"limits": {"memory": "1Gi"}, "requests": {"cpu": "1"}}) == ""
 

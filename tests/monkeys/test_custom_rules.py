@@ -36,7 +36,7 @@ def broken(monkey: ConformityMonkey, manifest: Any = WEB) -> dict[str, str]:
         ("math.greatest(object.spec.replicas, 1) == math.least([3, 2]) && math.ceil(1.2) == 2.0", None),
         ("math.abs(-1) == 1 && math.sign(-2.5) == -1.0 && math.round(-2.5) == -3.0", None),
         ("base64.encode(b'a') == 'YQ==' && base64.decode('YQ==') == b'a'", None),
-        ("object.metadata.labels.team != ''", "too few (the object has no labels; test optional fields with has())"),
+        ("object.metadata.labels.team != ''", "too few (the object has no labels; guard optional fields with has())"),
         ("object.metadata.name", "too few (the result is string, not true or false)"),
         (
             "object.spec.replicas + 'x' == '2x'",
@@ -74,7 +74,7 @@ def test_what_an_admission_policy_may_say_a_rule_may_say(expression: str) -> Non
         ("object.x.find('[0-9]+') == ''", "column 10: there is no find", "use matches()"),
         ("object.x.all(i, v, v > i)", "column 10: there is no all with two variables", "list.all(item, ...)"),
         ("[1].transformList(i, v, v) == [1]", "column 5: there is no transformList", "one-variable form"),
-        ("ip(object.spec.x).family() == 4", "column 1: there is no ip", "only lists and quantities"),
+        ("ip(object.spec.x).family() == 4", "column 1: there is no ip", "only the list and quantity"),
         ("isSorted(object.spec.ports)", "column 1: isSorted is called incorrectly", "use VALUE.isSorted()"),
         ("object.l.contains(80)", "column 18: found no matching overload for 'contains'", "use VALUE in LIST"),
         ("object.spec.x.int() > 2", "column 15: int is called incorrectly", "use int(VALUE)"),

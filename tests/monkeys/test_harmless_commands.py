@@ -35,7 +35,7 @@ def change(finding: Finding) -> Any:
 def test_nothing_that_may_have_to_be_alone_gets_a_second_pod(kind: str) -> None:
     finding = find("replicas", kind, replicas=1, autoscalers=[])
     assert finding.remedy == ""
-    assert "set spec.replicas: 2 or more if several can run concurrently" in finding.detail
+    assert "set spec.replicas: 2 or more if several pods can run concurrently" in finding.detail
     assert "set the annotation simian-army/exempt.replicas: 'REASON, until YYYY-MM-DD'" in finding.detail
 
 
@@ -104,8 +104,11 @@ def test_a_sidecar_that_serves_nobody_needs_no_probe() -> None:
 @pytest.mark.parametrize(
     ("facts", "words"),
     [
-        ({"replicas": 1, "at_once": 0}, "; this replaces its only pod, so choose a suitable time"),
-        ({"replicas": 3, "at_once": 3}, "; this replaces all of its pods at the same time, so choose a suitable time"),
+        ({"replicas": 1, "at_once": 0}, "; this change replaces the workload's only pod, so choose a suitable time"),
+        (
+            {"replicas": 3, "at_once": 3},
+            "; this change replaces all of the workload's pods at the same time, so choose a suitable time",
+        ),
         ({"replicas": 3, "at_once": 1}, ""),
     ],
 )
@@ -121,11 +124,11 @@ def test_requests_are_left_to_the_owner_and_written_once_pods_have_probes() -> N
     def find_with(container: dict[str, Any], replicas: int = 3) -> Finding:
         return find("resource-requests", replicas=replicas, at_once=1, **{CONTAINERS: [{"name": "db", **container}]})
 
-    assert find_with({}, replicas=1).detail.endswith("; this replaces its only pod, so choose a suitable time")
+    assert find_with({}, replicas=1).detail.endswith("replaces the workload's only pod, so choose a suitable time")
 
     without_probe = find_with({})
     assert without_probe.remedy == ""
-    assert without_probe.detail.endswith("; this replaces its pods, so add readiness probes first")
+    assert without_probe.detail.endswith("; this change replaces the workload's pods, so add readiness probes first")
 
     added = {"name": "db", "resources": {"requests": {"cpu": "CPU", "memory": "MEMORY"}}}
     spec = change(find_with({"readinessProbe": {"tcpSocket": {"port": 80}}}))[1]["spec"]["template"]["spec"]
@@ -139,7 +142,7 @@ def test_probes_at_a_named_port_and_at_its_number_are_the_same() -> None:
         "readinessProbe": {"httpGet": {"path": "/", "port": "http"}},
         "livenessProbe": {"httpGet": {"path": "/", "port": 80}},
     }
-    assert "probes are identical: db" in find("liveness-probe", **{CONTAINERS: [container]}).detail
+    assert "identical in container db" in find("liveness-probe", **{CONTAINERS: [container]}).detail
 
 
 def test_a_budget_may_keep_the_only_pod_of_a_workload() -> None:

@@ -71,10 +71,10 @@ def test_labels_of_the_workload_come_before_those_of_its_pods() -> None:
     ("given", "reason"),
     [
         (ENROLLED, "no label kube-monkey/mtbf on the pod or its workload"),
-        (labels("0"), "kube-monkey/mtbf=0 on Deployment web is not a duration"),
-        (labels("\u0661"), "is not a duration"),
+        (labels("0"), "kube-monkey/mtbf=0 on Deployment web is not a valid duration"),
+        (labels("\u0661"), "is not a valid duration"),
         (labels("1", "all"), "kube-monkey/kill-mode=all on Deployment web is not one of fixed, "),
-        (labels("1", "fixed"), "no label kube-monkey/kill-value, which kube-monkey/kill-mode=fixed requires"),
+        (labels("1", "fixed"), "kube-monkey/kill-mode=fixed requires the label kube-monkey/kill-value"),
         (labels("1", "fixed", "0"), "kube-monkey/kill-value=0 on Deployment web"),
         (labels("1", "fixed-percent", "101"), "is not a whole number from 1 to 100"),
         ({**labels(), "kube-monkey/identifier": "cart"}, "is cart on Deployment web and web on ReplicaSet web-1"),
@@ -90,7 +90,7 @@ def test_pods_without_an_identifier_or_with_different_labels_are_not_selected() 
     pace, _ = select(pods({"kube-monkey/mtbf": "1"}, {"app": "web"}))
     assert "no label kube-monkey/identifier" in str(pace)
     pace, count = select([*pods(ENROLLED, labels("1"))[:2], *pods(ENROLLED, labels("2"))[2:]])
-    assert "members disagree" in str(pace) and count == 0
+    assert "have different values" in str(pace) and count == 0
 
 
 TEXTS = (

@@ -137,7 +137,10 @@ def test_nothing_is_built_to_push_it_without_a_registry() -> None:
         text=True,
         check=False,
     )
-    assert (done.returncode, done.stdout) == (2, "specify your registry: make push IMAGE=registry.example/team/army:1\n")
+    assert (done.returncode, done.stdout) == (
+        2,
+        "specify your registry: make push IMAGE=registry.example/team/army:1\n",
+    )
 
 
 def test_a_layer_says_nothing_of_who_wrote_it_and_when(tmp_path: Path) -> None:

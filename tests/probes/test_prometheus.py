@@ -97,8 +97,12 @@ def test_a_query_is_filled_with_the_values_of_the_target() -> None:
     assert 'up{b="n1"}' in about('up{b="$node"}', node()).key
     assert about("up", node()).key != about("up", node(), 1.0).key, "another limit is another request"
     for query, target, expected in (
-        ('up{a="$namespace"}', instance(), "has no $namespace;"),
-        ('up{a="$node"}', pod(), "has no $node; use this probe only for monkeys whose targets have that value"),
+        ('up{a="$namespace"}', instance(), "has no value for $namespace;"),
+        (
+            'up{a="$node"}',
+            pod(),
+            "has no value for $node; use this probe only for monkeys whose targets provide that variable",
+        ),
         ('up{a="$name"}', pod("\ud800"), "cannot be used in a query"),
     ):
         result = about(query, target)

@@ -91,5 +91,5 @@ def test_a_matcher_is_a_name_an_operator_and_a_value() -> None:
     for text in ('severity="page"', "severity=page", ' a =~ "b|c" ', 'namespace!="$namespace"', 'a=""'):
         assert matcher(text).text == text
     for text in ("", "severity", "='x'", "namespace=$namespace", 'a="b", c="d"', 'a="b" or c', 'a="'):
-        with pytest.raises(ValueError, match=r"is not a matcher|is allowed only inside"):
+        with pytest.raises(ValueError, match=r"is not a valid matcher|is allowed only inside"):
             matcher(text)

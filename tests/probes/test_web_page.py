@@ -126,4 +126,4 @@ def test_a_certificate_must_be_from_a_trusted_authority_and_for_that_host(tmp_pa
         for untrusted in (server(page.url), server(other_host, ca=ca)):
             assert "the server's certificate is not trusted" in run_probe(WebPageProbe(untrusted)).words
         missing = run_probe(WebPageProbe(server(page.url, ca=f"{ca}x")))
-        assert "(ca) cannot be read: No such file" in missing.words
+        assert "(set by `ca`) cannot be read: No such file" in missing.words

@@ -100,7 +100,7 @@ def test_a_mark_with_another_key_names_the_fault_that_an_earlier_installation_le
     world.levers.marks["a"] = forge(world)
     world.recover()
     (warning,) = world.warnings()
-    assert f"It names the fault 'lever' of fleet '{FLEET}' until " in warning
+    assert f"The mark names the fault 'lever' of fleet '{FLEET}' until " in warning
 
 
 def test_a_mark_that_was_changed_while_its_fault_is_held_changes_nothing_of_the_revert(world: World) -> None:

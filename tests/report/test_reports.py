@@ -94,7 +94,7 @@ def test_a_failed_report_says_first_whether_it_is_still_broken(ledger: SqlLedger
     report = recorder.report("run")
     assert (
         report.summary
-        == "The steady state was broken: slow. This began during the fault, and was ongoing when measurement ended, 2 s after the fault."
+        == "The steady state was broken: slow. The problem began during the fault, and was still ongoing when measurement ended, 2 s after the fault."
     )
     assert [step.text.partition(".")[0] for step in report.advice] == [
         "Check now whether health page shop has recovered",
@@ -315,7 +315,7 @@ def test_a_period_shows_for_each_failure_the_remedy_and_the_retest(ledger: SqlLe
         "add a node",
         "2026-03-05: passed. Held for 1 min, then reverted; recovered after 3.5 s: 4 of 4 are ready.",
     )
-    assert report.summary.startswith("No target failed its last test. Before that, 1 of 2 tests failed")
+    assert report.summary.startswith("No target failed its most recent test. Earlier, 1 of 2 tests failed")
     assert report.evidence.last == ledger.last_seq()
     assert report.evidence.verified.endswith("unchanged")
 

@@ -158,7 +158,7 @@ def test_network_policy_needs_a_gate_and_a_person(cluster):
     assert pod["metadata"]["labels"] == {"app": "web", "team": "blue", marks.LABEL: "true"}
     assert pod["spec"]["readinessGates"] == [{"conditionType": GATE}]
     assert any("metrics" in note for note in cluster.plan(attended=True).report.notes)
-    with pytest.raises(Refused, match="by hand"):
+    with pytest.raises(Refused, match="manually"):
         cluster.first_pod()
 
 

@@ -40,8 +40,8 @@ def test_the_reason_for_allowing_has_every_limit() -> None:
     assert allowed(check(limits)) == (
         "0 of 3 allowed faults are active (concurrent); 0 of 20 allowed faults started in the last 24 h (per_day); "
         "0 of 1 allowed faults are active in shop/Deployment/web (per_group); "
-        "34 % of 10 pods in shop/Deployment/web allows 3 faults at a time, and 0 other faults are active (max_percent); "
-        "no earlier fault in shop/Deployment/web, and the cooldown is 1 h (cooldown)"
+        "34% of 10 pods in shop/Deployment/web allows 3 faults at a time, and 0 other faults are active (max_percent); "
+        "there was no earlier fault in shop/Deployment/web, and the cooldown is 1 h (cooldown)"
     )
     assert allowed(check(Limits())) == "not applicable: no limit is set"
 
@@ -68,8 +68,8 @@ def test_a_full_limit_of_the_fleet_denies_every_target(limits: Limits, recent: A
         (Limits(per_namespace=1), open_fault(), "1 of 1 allowed faults are active in namespace shop (per_namespace)"),
         (Limits(per_zone=1), open_fault(zone=["a"]), "1 of 1 allowed faults are active in zone a (per_zone)"),
         (Limits(per_zone=1), open_fault(), "1 of 1 allowed faults are active in zone a, 1 of them in an unknown zone (per_zone)"),
-        (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"19 % of 10 pods in {WEB} allows 1 fault at a time, and 1 other fault is active (max_percent)"),
-        (Limits(max_percent_namespace=25), open_fault(), "25 % of 7 pods in namespace shop allows 1 fault at a time, and 1 other fault is active (max_percent_namespace)"),
+        (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"19% of 10 pods in {WEB} allows 1 fault at a time, and 1 other fault is active (max_percent)"),
+        (Limits(max_percent_namespace=25), open_fault(), "25% of 7 pods in namespace shop allows 1 fault at a time, and 1 other fault is active (max_percent_namespace)"),
         (Limits(cooldown=HOUR), attempt(ago=HOUR / 2), f"the last fault in {WEB} started 30 min ago, and the cooldown is 1 h, until Wed 2026-03-04 13:30 CET (cooldown)"),
     ],
     ids=["group", "namespace", "zone", "unknown zone", "share of a group", "share of a namespace", "cooldown"],
@@ -100,7 +100,7 @@ def test_a_place_may_be_unknown_or_none() -> None:
     unknown = check(Limits(per_zone=1))
     assert denied(unknown) == "the zone of pod shop/web-1 is unknown (per_zone)"
     assert unknown.fix and unknown.fix.text == (
-        "add the label topology.kubernetes.io/zone to its node and allow the agent to list nodes, or remove per_zone"
+        "add the label topology.kubernetes.io/zone to the target's node and allow the agent to list nodes, or remove per_zone"
     )
     of_a_proxy = check(Limits(per_zone=1), target=proxy()).fix
     assert of_a_proxy and of_a_proxy.text == "remove per_zone"
@@ -138,7 +138,7 @@ def test_of_a_workload_max_percent_counts_the_pods_that_stop() -> None:
         )
 
     five = Health(True, 5, 5, "")
-    assert f"40 % of 5 pods in {WEB} allows 2 faults at a time; this fault stops 2, and 0 other faults" in allowed(
+    assert f"40% of 5 pods in {WEB} allows 2 faults at a time; this fault stops 2, and 0 other faults" in allowed(
         restart(2, five)
     )
     assert "this fault stops 3, and 0 other faults are active" in denied(restart(3, five))
@@ -161,16 +161,14 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
         return check(Limits(max_percent=percent), *recent, **more)
 
     verdict = drain(4, 5)
-    assert (
-        denied(verdict) == f"this fault stops 4 of 5 pods of {WEB}, and the limit of 34 % allows only 1 (max_percent)"
-    )
+    assert denied(verdict) == f"this fault stops 4 of 5 pods of {WEB}, and the limit of 34% allows only 1 (max_percent)"
     assert verdict.fix and verdict.fix.text == (
         f"spread the pods of {WEB} over more nodes or zones: only 1 may be stopped at a time"
     )
-    assert allowed(drain(3, 10)).endswith("; the fault stops at most 34 % of each group (max_percent)")
+    assert allowed(drain(3, 10)).endswith("; the fault stops at most 34% of each group (max_percent)")
     verdict = drain(3, 10, 34, open_fault("uid-web-9", WEB))
     assert denied(verdict) == (
-        f"this fault stops 3 of 10 pods of {WEB}, 1 other fault is active there, and the limit of 34 % allows only 3 (max_percent)"
+        f"this fault stops 3 of 10 pods of {WEB}, 1 other fault is active there, and the limit of 34% allows only 3 (max_percent)"
     )
     assert verdict.fix and verdict.fix.change == "wait"
     assert allowed(drain(3, 10, 34, open_fault("uid-web-1", WEB))), "the same pod, not another one"
@@ -251,4 +249,4 @@ def test_max_percent_does_not_count_a_group_on_aws_as_its_own_only_member() -> N
     assert "not applicable: the fault stops nothing" in allowed(
         check(Limits(max_percent=34), target=group, peers=(group,))
     )
-    assert "34 % of 1 instance" in denied(check(Limits(max_percent=34), target=member, peers=(member,)))
+    assert "34% of 1 instance" in denied(check(Limits(max_percent=34), target=member, peers=(member,)))

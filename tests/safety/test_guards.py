@@ -59,7 +59,7 @@ def test_nothing_in_a_protected_namespace_is_a_target() -> None:
 
 def test_only_pods_that_a_controller_replaces_are_targets() -> None:
     guard = ControlledGuard()
-    assert allowed(guard(scene())) == "a controller owns the pod and replaces it"
+    assert allowed(guard(scene())) == "a controller owns the pod and will replace it"
     assert denied(guard(scene(pod(group="")))) == "no controller owns the pod, so nothing would replace it"
     assert denied(guard(scene(replace(pod(), replaced=False)))).startswith("no controller owns the pod")
     assert (
@@ -186,7 +186,7 @@ def test_select_tells_when_a_target_is_old_enough_for_all_monkeys() -> None:
     [
         (Segment(namespaces=("sh*",)), pod(), "namespace shop is in segment.namespaces (sh*)"),
         (Segment(version="v=2.*"), pod(labels={"v": "2.1"}), "v=2.1 is in segment.version (v=2.*)"),
-        (Segment(percent=100), pod(), "the target is within the 100 % selected by segment.percent"),
+        (Segment(percent=100), pod(), "the target is within the 100% selected by segment.percent"),
         (Segment(zones=("eu-*",)), pod(facts={"places": {"zone": ["eu-1a"]}}), "zone eu-1a is in segment.zones (eu-*)"),
     ],
 )
@@ -199,7 +199,7 @@ def test_a_monkey_stays_in_its_segment(segment: Segment, target: Target, reason:
 
 def test_a_segment_of_zones_alone_is_not_called_missing() -> None:
     reason = allowed(SegmentGuard({"pods": Segment(zones=("eu-1a",))})(scene(pod())))
-    assert reason == "not applicable: the segment of monkey pods restricts only zones"
+    assert reason == "not applicable: the segment for monkey pods restricts only zones"
 
 
 @pytest.mark.parametrize(
@@ -209,7 +209,7 @@ def test_a_segment_of_zones_alone_is_not_called_missing() -> None:
         (Segment(namespaces=("*",)), node(), "the target is not namespaced, so it is not in segment.namespaces (*)"),
         (Segment(version="v=2.*"), pod(labels={"v": "20.1"}), "v=20.1 is not in segment.version (v=2.*)"),
         (Segment(version="v=2.*"), pod(), "the target has no label v, so it is not in segment.version (v=2.*)"),
-        (Segment(percent=1, salt="x"), pod(), "the target is outside the 1 % selected by segment.percent, salt x"),
+        (Segment(percent=1, salt="x"), pod(), "the target is outside the 1% selected by segment.percent, salt x"),
         (Segment(zones=("eu-1a",)), pod(facts={"places": {"zone": ["eu-1a", "b"]}}), "zone b is not in segment.zones (eu-1a)"),
         (Segment(zones=("*",)), pod(facts={"places": {"zone": []}}), "the target has no zone, so it is not in segment.zones (*)"),
         (Segment(zones=("*",)), pod(), "the target's zone is unknown, so it is not in segment.zones (*)"),
@@ -361,13 +361,13 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     guard, cart = RecoveryGuard(), "shop/Deployment/cart"
     verdict = guard(scene(recent=[failed_run()]))
     assert denied(verdict) == (
-        "no new faults in shop/Deployment/web since 2026-01-23 12:00:00 UTC: run run-uid-x (pod-evict on pod uid-x) "
-        "failed, and its cause is not recorded: 1 of 4 pods are ready. "
+        "no new faults in shop/Deployment/web since 2026-01-23 12:00:00 UTC, because run run-uid-x "
+        "(pod-evict on pod uid-x) failed, and the cause has not been recorded: 1 of 4 pods are ready. "
         "Check that the workload is healthy before you record the cause"
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "(1) affect other groups" in allowed(guard(scene(recent=[failed_run(cart)])))
+    assert "(1 in all) affect other groups" in allowed(guard(scene(recent=[failed_run(cart)])))
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"
     assert allowed(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(facts=FINISHED),))))
     drain = failed_run("", "uid-n1", also_stopped=(WEB,))

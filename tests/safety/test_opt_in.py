@@ -87,7 +87,7 @@ def test_a_fix_gives_no_command_against_the_will_of_the_owner() -> None:
     assert fix(web({}, {}, {})) == label
     assert fix(web({"simian-army/chaos": "yes"}, {}, {})) == replace(label, place=("pod", ""))
     for excluded, change in ((OFF, "set simian-army/chaos=enabled on"), (OPT_OUT, "remove simian-army/opt-out from")):
-        ask = f"the owner excluded this target: ask them before you {change} Deployment web"
+        ask = f"the target's owner excluded it: ask the owner before you {change} Deployment web"
         assert fix(web({}, excluded, {})) == Fix("other", ask)
     other = fix(web({}, NO_MONKEY, {}))
     assert other == Fix("other", "ask the target's owner to set kube-monkey/enabled to its opt-in value")
@@ -176,7 +176,7 @@ def cordon(*harmed: Target, protected: tuple[str, ...] = ()) -> Verdict:
 def test_everything_that_a_fault_harms_must_opt_in() -> None:
     assert allowed(cordon(pod("a", ON), pod("b", ON))) == "all 2 other affected targets have opted in"
     assert denied(cordon(pod("a", ON), pod("b", OFF))) == (
-        "the fault also affects 2 other targets, and 1 of them did not opt in: pod shop/b: simian-army/chaos=disabled on the pod itself"
+        "the fault also affects 2 other targets, and 1 of them did not opt in, namely pod shop/b: simian-army/chaos=disabled on the pod itself"
     )
     assert allowed(cordon()) == "not applicable: the fault affects no other targets"
     unknown = BlastRadiusGuard()(scene(node(), "node-cordon", blast_radius=None))
@@ -209,8 +209,10 @@ def test_pods_in_protected_namespaces_are_named_first_and_the_others_counted() -
     verdict = cordon(*others[:4], dns, protected=("kube-*",))
     assert verdict.fix and "choose another target: this one affects pods in a protected namespace" in verdict.fix.text
     reason = denied(verdict)
-    assert ": pod kube-system/dns: namespace kube-system is in safety.protected (kube-*); and 4 more, from " in reason
-    assert reason.endswith("shop/Deployment/g0, shop/Deployment/g1, shop/Deployment/g2 and 1 other workloads")
+    assert (
+        "namely pod kube-system/dns: namespace kube-system is in safety.protected (kube-*); and 4 more, from " in reason
+    )
+    assert reason.endswith("shop/Deployment/g0, shop/Deployment/g1, shop/Deployment/g2 and 1 other workload")
     assert denied(cordon(*others[:4])).endswith(
         "and 3 more, from shop/Deployment/g1, shop/Deployment/g2, shop/Deployment/g3"
     )

@@ -80,9 +80,9 @@ def test_what_has_no_pods_may_be_needed_by_every_service_in_its_namespace() -> N
 def test_services_that_cannot_be_read_deny() -> None:
     forbidden = WebhooksGuard(FakeApiServer(error=Forbidden("403: add to a ClusterRole: list apiservices")))
     reason = denied(forbidden(scene()), final=True)
-    assert reason.endswith("cannot be read: 403: add to a ClusterRole: list apiservices")
+    assert reason.endswith("the API server calls: 403: add to a ClusterRole: list apiservices")
     one_unreadable: Selectors = {POLICY: PlatformError("service shop/policy has no selector"), ELSEWHERE: WEB}
-    assert "cannot be read: service shop/policy has no selector" in denied(check(one_unreadable, pod()))
+    assert "the API server calls: service shop/policy has no selector" in denied(check(one_unreadable, pod()))
     assert allowed(check(one_unreadable, replace(pod(), scope="third")))
     for not_checked in (forbidden(scene(instance())), forbidden(scene(proxy())), WebhooksGuard()(scene())):
         assert allowed(not_checked).startswith("not applicable")

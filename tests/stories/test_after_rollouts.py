@@ -210,7 +210,7 @@ def test_no_command_promises_a_time_or_counts_other_workloads(shop: Shop, capsys
     why(["deployment/web"], config=shop.config)
     check(config=shop.config)
     printed = capsys.readouterr().out
-    assert "pods: runs after rollouts, which cannot be predicted" in printed
-    assert "next run: after the next rollout of its workload" in printed
+    assert "pods: runs after rollouts, so its runs cannot be predicted" in printed
+    assert "next run: after the next rollout of the target's workload" in printed
     assert "can get a fault now" in printed, "1 % of all pods would be none"
-    assert "its mode selects none" not in printed
+    assert "mode selects 0 of" not in printed

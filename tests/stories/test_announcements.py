@@ -94,7 +94,7 @@ def test_an_announcement_outlives_the_agent_that_made_it(shop: Shop, chat: Recei
 def test_a_run_that_nobody_could_be_told_of_in_time_is_dropped(shop: Shop, chat: Receiver) -> None:
     with announcing(shop, chat) as agent:
         at = agent.announce(before=timedelta(minutes=13))
-        assert "could not be notified in time: there was no leader 15 min before the run" in agent.run(at)
+        assert "could not be notified in time: no agent was the leader 15 min before the run" in agent.run(at)
         agent.wait_until(agent.next_run())
         assert "owners were not notified in advance" in agent.run(shop.clock.now())
     assert (chat.got, shop.evictions()) == ([], 0)
@@ -137,7 +137,7 @@ def test_a_notice_that_cannot_be_recorded_allows_nothing(
 
 def test_a_workload_of_which_nobody_would_hear_is_not_selected(shop: Shop, chat: Receiver) -> None:
     with announcing(shop, chat, more="owners: [team-*], ") as agent:
-        assert "no entry in notices covers the announced event for targets without an owner" in agent.run(
+        assert "no entry in `notices` covers the `announced` event for targets without an owner" in agent.run(
             agent.announce()
         )
         shop.label("Deployment", "web", OWNER, "team-web")

@@ -96,7 +96,7 @@ def test_remedies_are_open_until_somebody_closes_them(shop: Shop) -> None:
         assert simian(shop, "analyse", run, *mistake).returncode == 2
     assert open_remedies() == ["add a node", "add an alert"]
     for closed in (1, 0):
-        assert f"closed {closed} of" in simian(shop, "analyse", run, "--done", "1", "--reason", "merged").stdout
+        assert f"closed {closed} remed" in simian(shop, "analyse", run, "--done", "1", "--reason", "merged").stdout
     assert open_remedies() == ["add an alert"]
     assert simian(shop, "audit", "--run", run).stdout.count("(merged): add a node") == 1
 

@@ -73,14 +73,20 @@ def test_all_denials_are_listed_and_advice_that_they_share_is_printed_once(
     shop.configure(EVICT_PODS, budget="max_percent: 34")
     create_api(shop, 1)
     for act, lead in (
-        (lambda: why(["shop"], config=shop.config), "To allow it (budget, quorum): shop/Deployment/api has one pod"),
-        (lambda: once("pods", target="shop/api", config=shop.config), "To allow it: shop/Deployment/api has one pod"),
+        (
+            lambda: why(["shop"], config=shop.config),
+            "To allow it (budget, quorum): shop/Deployment/api has only one pod",
+        ),
+        (
+            lambda: once("pods", target="shop/api", config=shop.config),
+            "To allow it: shop/Deployment/api has only one pod",
+        ),
     ):
         act()
         printed = " ".join(capsys.readouterr().out.split())
-        assert "by budget: 34 % of 1 pod in shop/Deployment/api allows 0 faults at a time" in printed
+        assert "by budget: 34% of 1 pod in shop/Deployment/api allows 0 faults at a time" in printed
         assert "by quorum: 1 of 1 pods of shop/Deployment/api are ready" in printed
-        assert printed.count("shop/Deployment/api has one pod") == printed.count(lead) == 1
+        assert printed.count("shop/Deployment/api has only one pod") == printed.count(lead) == 1
 
 
 def test_a_dry_run_names_everything_that_real_faults_need(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
@@ -92,7 +98,7 @@ def test_a_dry_run_names_everything_that_real_faults_need(shop: Shop, capsys: py
     denied = ask(shop, capsys, "shop/web")
     (change,) = denied["to_allow"]["changes"]
     assert f"add cluster_uid: {uid} to platforms.kubernetes" in change["change"]
-    assert "then set dry_run: false" in change["change"]
+    assert "then set `dry_run: false`" in change["change"]
     shop.config.write_text(text.replace("dry_run: true", "dry_run: false"))
 
     assert (denied["allowed"], ask(shop, capsys, "shop/web")["allowed"]) == (False, True)

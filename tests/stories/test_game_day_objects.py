@@ -251,7 +251,8 @@ def test_the_next_leader_reverts_and_ends_a_day_that_was_left_open(shop: Shop, t
     with team.agent() as app:
         status = team.wait()
         team.wait_for_rounds()
-        assert (status["result"], status["message"]) == ("inconclusive", "The agent that ran the game day has stopped.")
+        assert status["result"] == "inconclusive"
+        assert status["message"] == "The agent that was running the game day has stopped."
         assert (web_replicas(shop), shop.evictions(), days(app)) == (4, 0, 1)
 
 

@@ -157,7 +157,10 @@ def test_a_repetition_that_is_denied_does_not_end_the_day_nor_undo_the_pass(shop
         assert team.result() == (
             0,
             "done",
-            "All 2 steps went as expected; bob repeated step 1, without a result; no requests were measured.",
+            (
+                "All 2 steps went as expected; bob repeated step 1, but the rerun has no result; "
+                "no requests were measured."
+            ),
         )
         assert "cooldown" in sections(team)[1][2]
 
@@ -194,7 +197,7 @@ def test_without_a_terminal_a_day_that_asks_needs_wait_but_its_dry_run_does_not(
     file = write_steps(shop, then(EVICT, "pause: ask"), REFUSED)
     with pytest.raises(UsageError, match="step 1 of .* has `pause: ask`, which requires a terminal .* --wait 10m"):
         gameday(file, config=shop.config)
-    with pytest.raises(UsageError, match="--wait: 'soon' is not a duration"):
+    with pytest.raises(UsageError, match="--wait: 'soon' is not a valid duration"):
         gameday(file, config=shop.config, patience="soon")
     assert gameday(file, config=shop.config, dry_run=True) == 0
     assert gameday(file, config=shop.config, dry_run=True, patience="1h") == 0

@@ -196,7 +196,7 @@ def test_doubt_about_another_version_means_no(shop: Shop) -> None:
     with shop.app() as app, running_agent(app), open_context(read_config(other)) as context:
         agent_client = AgentClient(context.ledger, context.event_factory, context.clock)
         (answer,) = agent_client.wait_for_answers(agent_client.request("once", "pods"), 60)
-        assert "the command comes from an earlier version" in answer.data["reason"]
+        assert "the command was sent by an earlier version" in answer.data["reason"]
     assert shop.evictions() == 0
 
 

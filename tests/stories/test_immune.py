@@ -179,7 +179,7 @@ def test_a_fault_of_ours_rolls_nothing_back(shop: Shop, page: HealthPage) -> Non
         page.status = 500
         rounds(system)
         assert image_of(shop) == "good"
-        assert "a fault from this fleet may be the cause" in outcomes(app)[0]
+        assert "a fault from this fleet may have caused the failure" in outcomes(app)[0]
 
 
 def test_a_test_pod_prevents_no_rollback(shop: Shop, page: HealthPage, monkeypatch: pytest.MonkeyPatch) -> None:

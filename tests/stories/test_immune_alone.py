@@ -190,7 +190,7 @@ def test_nothing_is_rolled_back_in_another_cluster_than_the_configured_one(shop:
         release(shop, labels=OPTED_IN)
         break_page(system, page)
         assert image(shop) == NEW
-        assert "does not match platforms.kubernetes.cluster_uid" in outcomes(app)[0]
+        assert "does not match `platforms.kubernetes.cluster_uid`" in outcomes(app)[0]
 
 
 def test_a_dry_run_says_what_it_would_roll_back(shop: Shop, page: HealthPage) -> None:
@@ -223,7 +223,9 @@ def test_a_monkey_in_a_dry_run_watches_and_holds_back_no_live_one(shop: Shop, pa
         finish(app)
         assert shop.get("Deployment", "web")["spec"]["replicas"] == 3, "its fault goes on"
         (judged,) = events(app, Phase.JUDGED)
-        assert judged.data["detail"].endswith("; would not be rolled back: a fault from this fleet may be the cause")
+        assert judged.data["detail"].endswith(
+            "; would not be rolled back: a fault from this fleet may have caused the failure"
+        )
         ledger, counts = app.context.ledger, OpenFaultCounts(shop.clock)
         counts.handle(judged)
         assert (ledger.stopped_groups(), counts.stopped_groups()) == (set(), 0)

@@ -70,7 +70,7 @@ def test_each_step_is_watched_for_its_own_time(canary: Shop, page: HealthPage) -
         assert len(events(app, Phase.CONCLUDED)) == 1
         set_status(canary, currentStepIndex=2)  # somebody promotes it after a long pause
         break_page(system, page)
-        assert outcomes(app)[0].count("; aborted, so Argo Rollouts returns to revision 1; the pod template") == 1
+        assert outcomes(app)[0].count("; aborted, so Argo Rollouts will return to revision 1; the pod template") == 1
     assert canary.get("Rollout", "app")["status"]["abort"] is True
 
 

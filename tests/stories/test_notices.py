@@ -48,7 +48,7 @@ def test_check_says_who_is_told_of_what_and_sends_a_test(shop: Shop, capsys: pyt
         shop.configure(EVICT_PODS, more=notices(web_hook.url()))
         code, printed = checked(shop, capsys)
         assert "apprise subscribes to pending, stuck, judged (failures only), halted" in printed
-        assert "add injected to `on`" in printed
+        assert "add `injected` to `on`" in printed
         assert web_hook.got == []
         code, printed = checked(shop, capsys, notify=True)
         assert (code, "a test message was sent" in printed) == (0, True)

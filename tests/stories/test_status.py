@@ -65,7 +65,7 @@ def test_a_command_that_holds_a_fault_is_no_agent(shop: Shop, capsys: pytest.Cap
     with when_cordoned(shop, look):
         once("nodes", config=shop.config)
     assert "live: faults are real" in seen[0]
-    assert "is injecting faults with a command such as `simian once`" in seen[0]
+    assert "a command such as `simian once`" in seen[0]
 
 
 @pytest.mark.parametrize("as_json", [False, True])
@@ -94,11 +94,11 @@ def test_a_run_has_no_result_while_it_runs(shop: Shop, capsys: pytest.CaptureFix
 def test_the_watchdog_is_named_that_reverted_while_no_agent_ran(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     with shop.app(watchdog=True) as app:
         run_monkey(app, "nodes")
-    assert "The watchdog will revert at the deadline" in printed(shop, capsys)
+    assert "The watchdog will revert each fault at its deadline" in printed(shop, capsys)
     shop.start_watchdog()
     shop.clock.passed += 3700
     until("the node to be uncordoned", lambda: not shop.cordoned(), 60)
-    until("the revert to be noted", lambda: "The watchdog has reverted them" in printed(shop, capsys), 60)
+    until("the revert to be noted", lambda: "The watchdog has reverted these faults" in printed(shop, capsys), 60)
     assert "reverted by the watchdog: uncordoned" in printed(shop, capsys)
     assert revert("", every=True, config=shop.config) == 0
     assert "no faults, according to the ledger and the watchdog's records" in printed(shop, capsys)
@@ -109,7 +109,7 @@ def test_the_watchdog_is_not_said_to_have_reverted_a_momentary_fault(capsys: pyt
     cordon = KnownFault("a", "1", "node-cordon", "node-a", "", "", "observed", now, is_held=True, proof="uncordoned")
     failover = KnownFault("b", "2", "failover", "db", "", "", "observed", now, is_held=False, proof="")
     _print_faults([cordon, failover], WatchdogState({}), now, UTC, agent_runs=False)
-    assert "The watchdog has reverted 1 of them; the others need no revert." in " ".join(
+    assert "The watchdog has reverted 1 of these faults; the others do not need to be reverted." in " ".join(
         capsys.readouterr().out.split()
     )
 

@@ -100,7 +100,7 @@ def test_guards_count_the_tasks_of_the_service(ecs: Containers) -> None:
     own, *_ = ecs.service("simian", OPTED_IN)
     ecs.service("cart", OPTED_IN, desiredCount=2)
     ecs.service("web", OPTED_IN, desiredCount=4)[0]["lastStatus"] = "PENDING"
-    assert "34 % of 2 tasks" in simian("why", "cart").stdout
+    assert "34% of 2 tasks" in simian("why", "cart").stdout
     assert f"3 of 4 tasks of {WEB} are healthy, and 1 is missing" in simian("why", "web").stdout
     assert simian("once", "tasks", SIMIAN_TASK=own["taskArn"]).returncode == REFUSED
     assert ecs.world.writes() == []

@@ -14,7 +14,7 @@ from simian_army.core.events import Phase
 from tests.stories.shop import DONE, Shop, agent_if, events, monkey
 
 HOG = monkey("hogs", "memory-hog", select="{labels: app=web}", hold="1s")
-WARNING = "pods on its node that use more memory than they requested may be evicted"
+WARNING = "pods on the target's node may be evicted if they use more memory than they requested"
 
 
 def printed(capsys: pytest.CaptureFixture[str]) -> str:

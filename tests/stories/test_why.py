@@ -262,7 +262,7 @@ def test_a_service_that_cannot_be_slowed_down_says_why_and_what_to_do(shop: Shop
     assert [change["guard"] for change in answer["to_allow"]["changes"]] == denied_by(answer)
     text = " ".join(simian_why.text("service shop/web").split())
     assert (
-        "spec.sessionAffinity is ClientIP: its pods would see proxy pods as their only clients; set it to None" in text
+        "spec.sessionAffinity is ClientIP: its pods would see proxy pods as their only clients; set this field" in text
     )
     assert "spec.internalTrafficPolicy is Local: nodes without a proxy pod would drop its traffic" in text
 

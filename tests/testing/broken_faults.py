@@ -88,7 +88,7 @@ class WithoutMark(ServiceCut):
         self.port.patch(fault.target, [{"op": "add", "path": LABEL_PATH, "value": VALUE}])
 
 
-@fails("write_ahead", "signature that names the target")
+@fails("write_ahead", "signature that covers the target")
 class WrongMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         super().inject(fault, replace(mark, mac="0" * len(mark.mac)))
@@ -135,7 +135,7 @@ class InjectsTwice(ServiceCut):
         self.port.patch(fault.target, [{"op": "add", "path": f"{LABEL_PATH}-{len(selector)}", "value": VALUE}])
 
 
-@fails("revert_without_inject", "a revert without inject writes")
+@fails("revert_without_inject", "a revert with no prior inject writes")
 @fails("revert_twice", "a second revert writes")
 class AlwaysWritesInRevert(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
@@ -201,7 +201,7 @@ class NeedsTarget(ServiceCut):
         return super().revert(fault, mark) if is_there else Evidence(holds=False, detail="gone")
 
 
-@fails("gone_meanwhile", "neither prepare nor inject raises an error")
+@fails("gone_meanwhile", "neither prepare nor inject raised an error")
 class MistakesNamesake(ServiceCut):
     def read_service(self, fault: Fault) -> dict[str, object]:
         return super().read_service(self._with_new_uid(fault))
@@ -274,7 +274,7 @@ class UnmarksTooEarly(ServiceCut):
         return DONE
 
 
-@fails("timeouts", "the fault kind raises RuntimeError")
+@fails("timeouts", "the fault kind raised RuntimeError")
 class RaisesOtherErrors(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         try:

@@ -222,7 +222,7 @@ def test_the_server_ends_without_waiting_for_an_answer(tmp_path: Path) -> None:
     [
         (('127.0.0.1:0", token: TOKEN', '0.0.0.0:0"'), "simian.yaml:1 serve.listen: '0.0.0.0:0' is reachable from"),
         (("comparisons:", "comparison:"), "simian.yaml:2 comparison: unknown key; did you mean comparisons?"),
-        (("secret: SECRET", "secret: a/b"), "simian.yaml:5 comparisons.web.secret: must be 16 to 200 letters"),
+        (("secret: SECRET", "secret: a/b"), "simian.yaml:5 comparisons.web.secret: must consist of 16 to 200 letters"),
         (
             ("secret: SECRET", "last: 2m"),
             "comparisons.web.last: no release could pass within 2 min; use 5 min or more",

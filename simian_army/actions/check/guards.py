@@ -29,7 +29,7 @@ def check_guard_plugins(guards: Sequence[Guard]) -> Iterator[Evidence]:
     """Report whether each configured guard plug-in can be loaded."""
     for guard in guards:
         if isinstance(guard, MissingGuard):
-            hint = "every fault is denied until you fix this guard or remove it from safety.guards"
+            hint = "every fault is denied until you fix this guard or remove it from `safety.guards`"
             yield Evidence(holds=False, detail=f"guard {guard.name}: cannot be loaded: {guard.error}; {hint}")
         if isinstance(guard, ThirdPartyGuard):
             yield Evidence(holds=True, detail=f"guard {guard.name}: can be loaded")
@@ -59,7 +59,7 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
             if early:
                 detail = (
-                    f"blackout: {feed}: {early}, so faults are allowed in that minute: "
+                    f"blackout: {feed}: {early}, so faults are allowed in that minute; "
                     "should the event end a minute later?"
                 )
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
@@ -68,7 +68,7 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
 def check_probes(guards: Sequence[Guard]) -> Iterator[Evidence]:
     """Run each probe that does not depend on the target, and report its result.
 
-    A probe that currently denies faults passes this check. A probe without a clear result does not.
+    A probe passes this check if its result is conclusive, even if that result currently blocks faults.
     """
     for guard in guards:
         if isinstance(guard, ProbesGuard):
@@ -90,9 +90,10 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
         problems = [f"{target}: {problem.removeprefix(f'{JUDGE}: ')}" for target, problem in found.items() if problem]
         if problems:
             count = f"{len(problems)} of {len(found)} groups cannot be compared, so no fault is injected into them"
-            yield Evidence(holds=False, detail=f"judge of {name}: {count}; {problems[0]}")
+            yield Evidence(holds=False, detail=f"the judge for {name}: {count}; {problems[0]}")
         elif found:
-            yield Evidence(holds=True, detail=f"judge of {name}: the groups can be compared ({len(found)} checked)")
+            checked = f"the groups can be compared ({len(found)} checked)"
+            yield Evidence(holds=True, detail=f"the judge for {name}: {checked}")
 
 
 def _scenes(context: EngineContext, entry: ConfiguredMonkey) -> Iterator[Scene]:

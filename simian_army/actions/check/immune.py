@@ -55,7 +55,7 @@ def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:
     without = [workload for workload in watched if not has_opted_in(workload.labels)]
     if without and (section.rollback or section.hook):
         said.append(
-            _note(f"immune: without the label {OPT_IN}=enabled, failures are only reported for {_names(without)}")
+            _note(f"immune: the label {OPT_IN}=enabled is missing, so failures are only reported for {_names(without)}")
         )
     return said, watched
 
@@ -64,7 +64,7 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
     """Describe what the agent does when a rollout fails."""
     hook = responder.hook
     if not (responder.rollback or hook):
-        return "a failing rollout is only reported: set immune.rollback or immune.hook to roll it back"
+        return "a failing rollout is only reported: set `immune.rollback` or `immune.hook` to roll it back"
     what = f"passed to {hook}"
     if responder.rollback:
         what = f"rolled back, or {what if hook else 'reported'} if managed by GitOps"
@@ -86,9 +86,12 @@ def _left_out(workloads: RevisionReader) -> Iterator[Evidence]:
 
 
 def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequence[Target]) -> Iterator[Evidence]:
-    """Report which workloads an ``immune.watch`` entry covers, and measure its steady state on the first of them."""
+    """Report which workloads an ``immune.watch`` entry covers, and measure the first workload's steady state."""
     if not own:
-        why = "applies to no workload: none matches, or all are opted out, protected or covered by an earlier entry"
+        why = (
+            "applies to no workload: either none matches, or every match is opted out, protected or covered by "
+            "an earlier entry"
+        )
         question = app.context.loaded.mistake(key, why, "check the names in its `select` section")
         yield Evidence(holds=True, detail=str(question), facts={ASKED: True})
         return
@@ -96,7 +99,8 @@ def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequ
     for answer in steady_state.measure(own[:1]):
         if answer.sample.fine is False and not answer.tolerated:
             yield _note(
-                f"{key}: the steady state is broken now, so no failure would be blamed on a rollout: {answer.detail}"
+                f"{key}: the steady state is already broken, so no failure would be blamed on a rollout "
+                f"({answer.detail})"
             )
         else:
             yield Evidence(holds=answer.sample.fine is not None, detail=f"{key}: {answer.detail}")

@@ -48,7 +48,7 @@ WITHOUT_SUMMER_TIME = re.compile(r"EST|MST|(?:Etc/)?GMT[+-][1-9]\d?")
 
 
 def setting_questions(loaded: LoadedConfig, blackouts: BlackoutGuard, now: datetime) -> Iterator[Evidence]:
-    """Yield a warning for each suspicious setting, with its line, and report each yearly blackout's start date."""
+    """Yield a warning with a line number for each suspicious setting, and report each yearly blackout's start date."""
     odd_settings = (
         *_about_zones(loaded),
         *_about_blackouts(loaded, blackouts, now),
@@ -97,7 +97,8 @@ def target_questions(
         members = largest if entry.pace else found  # with a pace, the mode counts within each group
         is_selected_by_mode = entry.group_pace(()) is None and not loaded.settings.monkeys[number].schedule.after
         if is_selected_by_mode and not entry.monkey.want(members, _Highest()):
-            yield _ask(loaded, f"{key}.with", f"its mode selects none of {len(members)} targets", "increase the mode")
+            problem = f"the monkey's mode selects 0 of {len(members)} targets"
+            yield _ask(loaded, f"{key}.with", problem, "increase the number or percentage in `mode`")
         elif max_percent and found[0].kind == "pod" and len(largest) * max_percent < 100:
             yield _ask(loaded, *_about_share(max_percent, len(largest)))
         eligible = screen_targets(context, entry, found).eligible
@@ -112,8 +113,8 @@ def _about_share(max_percent: int, pods: int) -> OddSetting:
     count = "1 pod" if pods == 1 else f"{pods} pods"
     hint = f"run {-(-100 // max_percent)} or more pods per workload"
     if pods > 1:
-        hint += f", or set max_percent to {-(-100 // pods)} if every workload may lose that percentage of its pods"
-    return "safety.budget.max_percent", f"{max_percent} % of the largest group found ({count}) allows 0 faults", hint
+        hint += f", or set `max_percent` to {-(-100 // pods)} if every workload may lose that percentage of its pods"
+    return "safety.budget.max_percent", f"{max_percent}% of the largest group found ({count}) allows 0 faults", hint
 
 
 def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target]) -> Iterator[OddSetting]:
@@ -131,7 +132,7 @@ def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target
                 f"the monkey runs every {span(every)}, but {count} that it targets gets at most one fault in "
                 f"{span(cooldown)}"
             )
-            yield f"monkeys[{number}].schedule", message, f"run it less often, or lower cooldown in {where}"
+            yield f"monkeys[{number}].schedule", message, f"run it less often, or lower `cooldown` in `{where}`"
 
 
 def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[OddSetting]:
@@ -159,7 +160,7 @@ def check_rules(entries: Sequence[ConfiguredMonkey]) -> Iterator[Evidence]:
             rules = [rule.name for rule in monkey.rules if fact in rule.facts]
             if rules and all(target.facts.get(fact) is None for target in targets):
                 problem = f"monkey {entry.name} cannot check {', '.join(rules)}: {source} cannot be read"
-                yield Evidence(holds=False, detail=f"{problem}; grant read access, or list other rules in with.rules")
+                yield Evidence(holds=False, detail=f"{problem}; grant read access, or list other rules in `with.rules`")
 
 
 def cluster_questions(loaded: LoadedConfig, cluster: Kubernetes) -> Iterator[Evidence]:
@@ -172,7 +173,9 @@ def cluster_questions(loaded: LoadedConfig, cluster: Kubernetes) -> Iterator[Evi
     powerful = [name for name in faults if is_powerful(installed("fault")[name].make)]
     powerful += ["immune.rollback"] if loaded.settings.immune.rollback else []  # it may patch pod templates
     if powerful and Scopes((cluster.settings.namespaces,)).exact() is None:
-        problem = f"in all namespaces, the permissions of {', '.join(powerful)} are equivalent to cluster admin"
+        problem = (
+            f"when granted in all namespaces, the permissions for {', '.join(powerful)} are equivalent to cluster-admin"
+        )
         yield _ask(loaded, "platforms.kubernetes.namespaces", problem, "list only the required namespaces")
     for name in loaded.settings.safety.protected:
         with suppress(SimianError):
@@ -259,7 +262,7 @@ def _about_schedules(loaded: LoadedConfig) -> Iterator[OddSetting]:
 
 
 def _about_last_minutes(loaded: LoadedConfig) -> Iterator[OddSetting]:
-    """Yield a warning for each window that ends at a time such as 13:59, because that last minute is excluded."""
+    """Yield a warning for each time window that ends at a time such as 13:59, which leaves out the last minute."""
     windows = {f"{key}.daily": window.daily or () for key, window in _windows(loaded).items()}
     for number, monkey in enumerate(loaded.settings.monkeys):
         windows[f"monkeys[{number}].schedule.between"] = (monkey.schedule.between,) if monkey.schedule.between else ()
@@ -297,7 +300,7 @@ def _about_holidays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -
 
 
 def _in_parts(day: date, names: Mapping[str, str]) -> str:
-    """Format a regional holiday as ``2027-03-29 Easter Monday (ENG NIR WLS)``, omitting the name if it varies."""
+    """Format a regional holiday as ``2027-03-29 Easter Monday (ENG NIR WLS)``, with no name if it varies by region."""
     name = f" {next(iter(names.values()))}" if len(set(names.values())) == 1 else ""
     return f"{day}{name} ({' '.join(names)})"
 

@@ -1,4 +1,4 @@
-"""Find the budget limits that prevent a monkey from injecting a fault into every group as configured."""
+"""Find the budget limits that prevent a monkey from reaching every group that it is configured to target."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def limits_on_reach(
         return
     per_run, per_day = _demand(monkey, len(sizes), context)
     needs = f"{monkey.name} needs {{}} to reach all {counted(len(sizes), 'eligible group')}, but the limit is {{}}"
-    spread = "run it more often" if monkey.each_group else "spread the faults over frequent runs with each_group"
+    spread = "run it more often" if monkey.each_group else "spread the faults over frequent runs with `each_group`"
     for key, budget in (("safety.budget", settings.safety.budget), (f"monkeys[{number}].budget", monkey.budget)):
         for name, limit in (("concurrent", budget.concurrent), ("per_hour", budget.per_hour)):
             if limit is not None and limit < per_run:
@@ -43,7 +43,7 @@ def limits_on_reach(
         percent = budget.max_percent
         small = sorted(group for group, size in sizes.items() if percent and size * percent < 100)
         if percent and small and eligible[0].kind == "pod":
-            problem = f"{monkey.name} never reaches {join_first(small, NAMED)}: {percent} % is less than one pod"
+            problem = f"{monkey.name} never reaches {join_first(small, NAMED)}: {percent}% is less than one pod"
             advice = f"run {ceil(100 / percent)} or more pods per workload, or opt out these workloads"
             yield f"{key}.max_percent", problem, advice
 

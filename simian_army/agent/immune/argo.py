@@ -2,8 +2,8 @@
 
 An abort changes only the status, which GitOps tools do not restore, and moves all pods and traffic back to the stable
 ReplicaSet. After promotion the bad release is the stable one, so the only fix is to restore the old pod template. Argo
-would run that template through every step again, including pauses and analyses against the bad release, so we promote
-it fully.
+would run that template through every step again, including pauses and analyses against the bad release, so we skip the
+steps with a full promotion.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ def prepare_abort(cluster: Kubernetes, rollout: Rollout) -> RollbackAction:
     def abort() -> str:
         unchanged = [_expect("currentPodHash", rollout.new.pod_hash), _expect("stableRS", rollout.old.pod_hash)]
         cluster.patch_status(rollout.workload, [*unchanged, {"op": "add", "path": "/status/abort", "value": True}])
-        return f"aborted, so Argo Rollouts returns to revision {rollout.old.revision}"
+        return f"aborted, so Argo Rollouts will return to revision {rollout.old.revision}"
 
     return RollbackAction(f"abort it and return to revision {rollout.old.revision}", abort)
 
@@ -101,7 +101,7 @@ def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment:
         if not has_opted_in(metadata.get("labels")):
             raise Refused(f"the Rollout's pod template comes from {target}, which lacks the label {OPT_IN}=enabled")
     elif at(found, "spec.workloadRef"):
-        raise Refused("the Rollout's workloadRef does not refer to an existing Deployment: roll back manually")
+        raise Refused("the Rollout's `workloadRef` does not refer to an existing Deployment: roll back manually")
     template = _own_template(old_revision(rollout, kept_revisions(cluster, rollout.workload)))
 
     def undo() -> str:
@@ -121,8 +121,8 @@ def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment:
 def _skip_steps(cluster: Kubernetes, rollout: Rollout, holder: Target, template: Json) -> None:
     """Fully promote the Rollout, provided that ``holder`` (the Rollout or its Deployment) still has ``template``.
 
-    The controller clears ``promoteFull`` whenever it switches ReplicaSets. With ``antiAffinity`` it switches twice,
-    first to the old ReplicaSet and then to a copy, so the flag must stay set for a while.
+    The controller clears ``promoteFull`` whenever it switches ReplicaSets. With ``antiAffinity`` the controller
+    switches twice, first to the old ReplicaSet and then to a copy, so the flag must stay set for a while.
 
     Raises:
         SimianError: the promotion failed, or could not be confirmed.
@@ -158,7 +158,10 @@ def _expect(field: str, value: str) -> Json:
 
 
 def _own_template(replica_set: Json) -> Json:
-    """Return a ReplicaSet's pod template without the fields that Argo added, which would look like a new release."""
+    """Return a ReplicaSet's pod template without the fields that Argo added.
+
+    With those fields, the template would look like a new release.
+    """
     template = template_of(replica_set, ARGO_HASH)
     head = template["metadata"]
     with suppress(TypeError, ValueError, AttributeError):  # the annotation is missing or malformed

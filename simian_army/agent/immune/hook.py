@@ -38,9 +38,8 @@ class Hook(Value):
     def hand_over(self, case: Json) -> str:
         """Post a failed rollout to the webhook and describe the result.
 
-        The response body is ignored: it may echo a secret.
-
-        The request is retried with the same id if there is no response, or the status is 408, 429 or 5xx.
+        The request is retried with the same ID if there is no response, or if the status is 408, 429 or 5xx. The
+        response body is ignored, because it may echo a secret.
         """
         body, tries, is_unknown = {"event_type": EVENT_TYPE, "client_payload": case}, 0, False
         for delay in (*RETRY_DELAYS, None):

@@ -1,6 +1,7 @@
 """Check a rollback for side effects.
 
-The check looks for objects that the rollback cannot restore, and restored fields that later releases would not remove.
+The check looks for objects that the rollback cannot restore, and for restored fields that later releases would not
+remove.
 """
 
 from __future__ import annotations
@@ -46,8 +47,12 @@ def check_rollback(cluster: Kubernetes, namespace: str, workload: Json, template
     shared = [f"{kind} {name}" for kind, name in sorted(required & in_use)]
     kept = sorted(_removed_fields(template, current, "")) if _is_merged_by_client(workload) else []
     warnings = (
-        ("could not check that these still exist", unchecked),
-        ("the next `kubectl apply` or `helm upgrade` will keep these restored fields even if it omits them", kept),
+        ("could not verify that these required objects still exist", unchecked),
+        (
+            "the next `kubectl apply` or `helm upgrade` will keep these restored fields "
+            "even if the manifest omits them",
+            kept,
+        ),
         ("a rollback does not undo changes to", shared),
     )
     return tuple(one_line(f"{text}: {join_first(items, MAX_NAMED)}", 400) for text, items in warnings if items)

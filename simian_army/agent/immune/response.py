@@ -32,7 +32,7 @@ LONGEST_REASON = 500
 
 
 class RollbackPlan(Value):
-    """The actions that roll a rollout back. ``left`` describes any remaining manual work.
+    """The actions that undo a rollout. ``left`` describes any remaining manual work.
 
     ``aborts`` is True if the first action aborts an Argo Rollout.
     """
@@ -62,8 +62,8 @@ class _ActionResult(Value):
 class Responder(Value):
     """Rolls back failed rollouts.
 
-    - ``rollback``: whether workloads may be changed. ``hook``: the webhook for rollouts that are not rolled back
-      directly.
+    - ``rollback``: whether workloads may be changed.
+    - ``hook``: the webhook for rollouts that are not rolled back directly.
     - ``cluster_uid``: the only cluster in which rollbacks are allowed.
     """
 
@@ -96,7 +96,8 @@ class Responder(Value):
         """Record the intended rollback in the ledger, and return the part of the plan that may run.
 
         Raises:
-            AlreadyThere: the plan has run before and must not be repeated; LedgerError: nothing was recorded.
+            AlreadyThere: the plan has run before and must not be repeated.
+            LedgerError: nothing was recorded.
         """
 
         def append(plan: RollbackPlan, key: str) -> RollbackPlan:
@@ -127,7 +128,10 @@ class Responder(Value):
         )
 
     def _case(self, watch: Watch, rollout: Rollout, reason: str) -> CaseRow:
-        """Return the payload for the hook and the notification. Its id is the same for every sender and retry."""
+        """Return the payload for the hook and the notification.
+
+        The payload's ID depends only on the rollout, so it is the same for every sender and every retry.
+        """
         workload, old, new = rollout.workload, rollout.old, rollout.new
         return CaseRow(
             id=hashlib.sha256(_key(rollout).encode()).hexdigest()[:20],
@@ -153,7 +157,7 @@ class Responder(Value):
         deployment = argo.referenced_deployment(cluster, rollout, found) if is_argo else None
         tool = deployer_of(found) or deployer_of(deployment or {})
         change = f"commit {rollout.commit}" if rollout.commit else "the change"
-        in_git = tool and f"{tool} deploys it and would undo a rollback: revert {change} in its Git repository"
+        in_git = tool and f"{tool} deploys this workload and would undo a rollback: revert {change} in Git"
         can_abort = is_argo and self.rollback and argo.is_under_way(found)
         if tool and not (self.hook or can_abort):
             raise Refused(in_git)
@@ -178,7 +182,8 @@ class Responder(Value):
     def _check_consent(self, rollout: Rollout, found: Json, advice: str) -> None:
         """Verify that the configuration and the workload's owner allow a rollback.
 
-        ``advice`` replaces the manual rollback command in the error, for a workload that a GitOps tool deploys.
+        If a GitOps tool deploys the workload, the error message gives ``advice`` instead of the manual rollback
+        command.
         """
         is_on = self.rollback or self.hook
         if not (is_on and has_opted_in(at(found, "metadata.labels"))):
@@ -199,11 +204,11 @@ class Responder(Value):
         if not watch.was_good:
             raise Refused("it is unknown whether the steady state held before the rollout")
         if self._had_fault(watch):
-            raise Refused("a fault from this fleet may be the cause")
+            raise Refused("a fault from this fleet may have caused the failure")
         # A kubeconfig can point anywhere, so verify the cluster before changing a workload.
         (identity,) = cluster.identities()
         if not (watch.record.run.dry_run or identity.embedded or identity.id == self.cluster_uid):
-            raise Refused(f"this cluster is {identity.id}, which does not match platforms.kubernetes.cluster_uid")
+            raise Refused(f"this cluster is {identity.id}, which does not match `platforms.kubernetes.cluster_uid`")
         if halt := self.context.halts.read_now(cluster.name, [scope]).halt_for(scope):
             raise Refused(str(halt))
         if not cluster.may_go_on():

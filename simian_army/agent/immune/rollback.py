@@ -52,7 +52,8 @@ def check_is_newest(cluster: Kubernetes, rollout: Rollout, found: Json) -> None:
     """Verify that a Deployment, StatefulSet or DaemonSet has not been updated again. ``found`` is its current object.
 
     Raises:
-        Refused: a later rollout has started, or may have. PlatformError: the revisions cannot be listed.
+        Refused: a later rollout has started, or may have started.
+        PlatformError: the revisions cannot be listed.
     """
     if at(found, "status.observedGeneration") != at(found, "metadata.generation"):
         raise Refused(UNSEEN)
@@ -98,7 +99,10 @@ def prepare_rollback(cluster: Kubernetes, rollout: Rollout, found: dict[str, Any
 
 
 def rollback_to(rollout: Rollout, do: Callable[[], str], warnings: tuple[str, ...]) -> RollbackAction:
-    """Return a rollback action that calls ``do``, which returns a description of any remaining problem."""
+    """Return a rollback action that calls ``do``.
+
+    ``do`` performs the rollback, and returns a description of any remaining problem.
+    """
 
     def roll_back() -> str:
         problem = do()

@@ -74,7 +74,10 @@ def find_rollouts(known: Mapping[str, Revision], found: Mapping[str, Revision]) 
 
 
 def fails_to_start(cluster: Kubernetes, rollout: Rollout) -> bool:
-    """Return True if a new pod is crashing or cannot get its image or configuration; False if that is unknown."""
+    """Return True if one of the workload's pods is crashing or cannot get its image or configuration.
+
+    Return False if the pods cannot be read.
+    """
     try:
         query = selector_to_query(at(cluster.get(rollout.workload) or {}, "spec.selector"))
         pods = cluster.list_namespace("pod", rollout.workload.scope, query)

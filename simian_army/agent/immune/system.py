@@ -1,7 +1,7 @@
 """Monitor the steady state for a while after a fault or a rollout, and limit the damage if it breaks.
 
 1. Revert the active faults in the affected groups.
-2. Roll the rollout back, if its owner opted in and no fault can be the cause (``response.py``).
+2. Roll the rollout back, if its owner opted in and no fault could have caused the failure (``response.py``).
 3. Record a failed result. This sends a notification and blocks further faults in the groups until ``simian analyse``.
 4. Check that the steady state recovers after a rollback, and report a failure to recover.
 
@@ -106,7 +106,10 @@ class ImmuneSystem(Struct):
     # After a fault
 
     def _find_ended_faults(self) -> None:
-        """Start watching the steady state after each fault that ended without a failure, with one watch per monkey."""
+        """Start watching the steady state after each fault that has ended and was not judged a failure.
+
+        The faults of one monkey share a single watch.
+        """
         since = self._context.clock.now() - timedelta(seconds=self.after_fault)
         for event in self._context.ledger.query(phase=Phase.JUDGED, since=since, after=self._last_seq):
             self._last_seq = event.seq
@@ -132,7 +135,7 @@ class ImmuneSystem(Struct):
     # After a rollout
 
     def _find_rollouts(self, settings: RolloutSettings) -> None:
-        """Start a watch for each new rollout of a workload that has a steady state."""
+        """Start a watch for each new rollout of a workload that has steady-state probes configured."""
         was_good, self._was_good = self._was_good, {}  # if this round fails, the state is unknown in the next one
         # Measure before listing, so that the result predates every rollout that the next round finds.
         good = {steady_state.name: is_good(steady_state.measure([])) for steady_state in settings.steady_states}

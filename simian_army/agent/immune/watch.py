@@ -27,7 +27,8 @@ STALLED_AFTER = 600.0
 class Watch(Struct):
     """A steady state that is watched from ``since`` to ``until``, both in monotonic seconds.
 
-    - ``targets``: the faults' targets, or the rollout's workload. ``kinds``: the fault kind for each target.
+    - ``targets``: the faults' targets, or the rollout's workload.
+    - ``kinds``: the fault kind for each target.
     - ``was_good``: whether the steady state held before the rollout. If None, it is determined from the first samples.
     - ``progress``: the rollout's latest state, which is no longer updated once the rollout completes.
     - ``most_serving``: the highest number of new pods that were ready at the same time.
@@ -117,7 +118,7 @@ class Watch(Struct):
         return self.record.event_factory.create(Phase.FOUND, self.record.run, workload, data, key=key)
 
     def judged(self, target: Target, detail: str, more: OutcomeData, stage: str = "later") -> AuditEvent:
-        """Return the event that records a failure. It blocks faults in the target's group, except in a dry run."""
+        """Return the event that records a failure. Outside dry runs, the event blocks faults in the target's group."""
         data = OutcomeData(
             outcome=BAD,
             recovered=None,
@@ -132,7 +133,10 @@ class Watch(Struct):
 
 
 class RollbackCheck(Struct):
-    """Checks that the steady state recovers within ``limit`` seconds of a rollback at the monotonic time ``since``."""
+    """Checks that the steady state recovers within ``limit`` seconds of a rollback.
+
+    ``since`` is the time of the rollback, in monotonic seconds.
+    """
 
     watch: Watch
     case: CaseRow

@@ -1,1 +1,4 @@
-"""Leader election, so that only one agent injects at a time. The lease is a file, a Lease or a PostgreSQL lock."""
+"""Leader election, so that only one agent injects faults at a time.
+
+The lease is stored as a locked file, a Kubernetes Lease or a PostgreSQL lock.
+"""

@@ -92,7 +92,7 @@ class FileLeaseStore(Struct):
             return os.fdopen(os.open(self.path, os.O_RDWR | os.O_CREAT, 0o666), "r+")
         except OSError as error:
             hint = "give this user write permission on the file and its directory"
-            raise LedgerError(f"cannot open the lock file {self.path}: {error.strerror}: {hint}") from error
+            raise LedgerError(f"cannot open the lock file {self.path}: {error.strerror}; {hint}") from error
 
     def _lock(self, file: IO[str]) -> bool:
         for tries_left in reversed(range(TRIES)):

@@ -1,4 +1,4 @@
-"""A lease stored as a Kubernetes Lease object, for agents on any machine that share an API server."""
+"""A lease stored as a Kubernetes Lease object, for agents that share an API server but not necessarily a machine."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LONGEST = 60.0
 class KubernetesLeaseStore(Struct):
     """A ``LeaseStore`` (see ``lease.py``) backed by the Lease ``simian-army-<fleet>``.
 
-    Each write replaces only the version that was last read.
+    A write succeeds only if the Lease has not changed since it was last read.
 
     Clocks of different machines are never compared: we take over the Lease once it has stayed unchanged for its whole
     duration on our own monotonic clock. A missing Lease may have been deleted while another agent held it, so we create
@@ -90,7 +90,7 @@ class KubernetesLeaseStore(Struct):
         return f"simian-army-{self.fleet}"
 
     def _is_free(self, lease: Json) -> bool:
-        """Return True if the Lease was released, or we have seen it unchanged for its whole duration."""
+        """Return True if the Lease was released, or if we have seen it stay unchanged for its whole duration."""
         spec, now = _spec(lease), self.clock.monotonic()
         # A Lease that was only just created has no holder either, but no acquireTime: it must expire first.
         if not _holder(lease) and spec.get("acquireTime"):
@@ -120,7 +120,7 @@ class KubernetesLeaseStore(Struct):
             return  # another process created it first; both wait for it to expire
 
     def _write(self, lease: Json, *, is_new_holder: bool = False, holder: str | None = None) -> bool:
-        """Update the Lease, with its resource version as a precondition. Return False if it has changed meanwhile.
+        """Update the Lease, unless it has been changed or deleted since it was read. Return True on success.
 
         ``holder`` defaults to this process; pass an empty string to release the Lease. ``is_new_holder`` is True if
         this process did not hold the Lease before.

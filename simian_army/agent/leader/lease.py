@@ -26,7 +26,7 @@ RETRY_AFTER = 0.25
 class LeaseStore(Protocol):
     """The storage behind a lease. Each call makes one attempt, and returns within the request timeout.
 
-    Raises (every method but ``is_valid``): SimianError: the store's state is unknown.
+    Every method except ``is_valid`` raises ``SimianError`` if the store's state is unknown.
     """
 
     @property
@@ -77,8 +77,8 @@ class RenewedLease(Struct):
 
     This process must treat the lease as expired before another process can acquire it. Each ``duration`` therefore
     counts from just before the request was sent, on both the monotonic clock and the wall clock, and the earlier
-    deadline applies: the monotonic clock stops while a machine sleeps, and the wall clock can be reset. An expired term
-    is never renewed.
+    deadline applies. Both clocks are needed because the monotonic clock stops while a machine sleeps, and the wall
+    clock can be reset. An expired term is never renewed.
     """
 
     store: LeaseStore

@@ -48,7 +48,8 @@ class PostgresLeaseStore:
       connection.
     - A server that has just restarted may have lost the lock of a running leader. With ``waits_for_new_server``, no
       lock is acquired until the server has been up for ``duration``.
-    - If the server ends the session (a restart, ``pg_terminate_backend``), ``is_valid`` detects that on the socket.
+    - If the server ends the session, for example on a restart or through ``pg_terminate_backend``, ``is_valid``
+      detects this from the state of the socket.
 
     Remaining risk: two agents may lead for up to ``duration`` if the session is terminated on the server, manually or
     by a failover, while the network between the server and a running leader is down.
@@ -155,7 +156,7 @@ class PostgresLeaseStore:
         row = connection.execute("SELECT pg_backend_pid()").fetchone()
         # A pooler reports its own process id during the handshake, which differs from the server session's.
         if row is None or row[0] != connection.info.backend_pid:
-            reason = "advisory locks do not work through a pooler such as PgBouncer: connect directly"
+            reason = "advisory locks do not work through a pooler such as PgBouncer; connect directly to the server"
             raise LedgerError(f"{self.place} cannot be used: {reason}")
 
     def _query(self, connection: psycopg.Connection[Any], statement: str) -> Any:

@@ -1,4 +1,4 @@
-"""The upcoming activity that ``simian status`` shows: unfinished game days, scheduled runs and announced faults."""
+"""Read and print the unfinished game days, scheduled runs and announced faults for ``simian status``."""
 
 from __future__ import annotations
 
@@ -28,11 +28,13 @@ SPARED = 3
 
 
 class Coming(Value):
-    """Upcoming activity.
+    """The fleet's unfinished game days, upcoming runs and announced faults.
 
     - ``game_days``: the game days that are running or were recently interrupted.
-    - ``runs``: each monkey's next run, soonest first. ``no_run``: why a running agent has no scheduled run.
-    - ``announced``: the faults announced to owners. ``awaited``: the runs that follow rollouts.
+    - ``runs``: each monkey's next run, soonest first.
+    - ``no_run``: why no next run is shown even though an agent is running.
+    - ``announced``: the faults that have been announced to their targets' owners.
+    - ``awaited``: the runs that are waiting to start after a rollout.
     """
 
     game_days: Sequence[OpenDay]
@@ -42,7 +44,7 @@ class Coming(Value):
     awaited: Sequence[AwaitedRun]
 
     def as_json(self) -> dict[str, Any]:
-        """Return the upcoming activity as data for ``--json``."""
+        """Return the game days, upcoming runs and announced faults as data for ``--json``."""
         return {
             "game_days": [day.as_json() for day in self.game_days],
             "next_runs": dict(self.runs),
@@ -55,7 +57,7 @@ class Coming(Value):
 
 
 def read_coming(context: Context, agent: Leader | None, halts: Sequence[SourceAnswer]) -> Coming:
-    """Read the upcoming activity, given the fleet's leader and the current halts."""
+    """Read the unfinished game days, upcoming runs and announced faults, given the leader and the current halts."""
     now, ledger = context.clock.now(), context.ledger
     runs, no_run = _next_runs(context, agent, halts)
     days = list(open_days(ledger, now, context.day_locks))
@@ -63,7 +65,7 @@ def read_coming(context: Context, agent: Leader | None, halts: Sequence[SourceAn
 
 
 def print_coming(coming: Coming, now: datetime, zone: tzinfo) -> None:
-    """Print the game days, the next scheduled run, the announced faults and the runs that wait for a rollout."""
+    """Print the game days, the next scheduled run, the announced faults and the runs that will follow a rollout."""
     for day in sorted(coming.game_days, key=lambda day: not day.is_running):
         _print_game_day(day, now, zone)
     output.section(
@@ -80,7 +82,7 @@ def print_coming(coming: Coming, now: datetime, zone: tzinfo) -> None:
 
 
 def next_run_text(runs: Mapping[str, datetime], now: datetime, zone: tzinfo) -> str:
-    """Return which monkeys run next, and when."""
+    """Describe which monkeys run next, and when."""
     soonest = min(runs.values())
     names = join_first([name for name, at in runs.items() if at == soonest], 3)
     return f"{names} at {output.with_distance(soonest, now, zone)}"
@@ -132,6 +134,6 @@ def _game_day_text(found: OpenDay, now: datetime, zone: tzinfo) -> str:
         where = f"paused until {output.with_distance(found.pause_until, now, zone)}, then {step}"
     else:
         where = f"before {step} since {since}"
-    unknown = "" if found.is_running else "; cannot tell from here whether it is still running"
+    unknown = "" if found.is_running else "; it is unknown whether it is still running"
     leader = "" if day.leader == day.by else f", led by {day.leader}"
     return f"{about}, {where}, started by {day.by}{leader}{unknown}"

@@ -27,7 +27,10 @@ LISTED_RELEASES = 8
 
 
 def print_comparison(compared: Compared, more: str, *, as_json: bool) -> None:
-    """Print a comparison as text or JSON. ``more`` is advice on getting more samples if the result is inconclusive."""
+    """Print a comparison as text or JSON.
+
+    If the result is inconclusive, ``more`` suggests what to compare in order to get more samples.
+    """
     judgement, losses = compared.judgement, compared.losses
     for note in compared.notes():
         output.note(note)

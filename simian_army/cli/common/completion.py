@@ -1,4 +1,7 @@
-"""Shell completion of names, without reading secrets or contacting servers. An invalid configuration yields none."""
+"""Complete names in the shell, without reading secrets or contacting servers.
+
+If the configuration is invalid, no names from it are suggested.
+"""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ def collect_configs(command: Any) -> None:
 
 
 def add_configs(context: Any, files: Iterable[str | Path]) -> list[Path]:
-    """Record these configuration files, and return all those on the command line so far, without duplicates.
+    """Record these configuration files, and return all the files seen on the command line so far, without duplicates.
 
     Raises:
         UsageError: several files were given, but the command accepts only one.
@@ -40,7 +40,8 @@ def add_configs(context: Any, files: Iterable[str | Path]) -> list[Path]:
         names = ", ".join(map(str, given.values()))
         raise UsageError(
             f"{command} takes one configuration file, but -c names {len(given)}: {names}. "
-            f"Run it once for each file; only these commands accept several: {', '.join(FOR_SEVERAL_FLEETS)}"
+            "Run the command once for each file. "
+            f"Only these commands accept several files: {', '.join(FOR_SEVERAL_FLEETS)}"
         )
     return list(given.values())
 

@@ -46,8 +46,7 @@ class Countdown(Struct):
     def show(self, wait: Wait | None, then: str = "", short_then: str = "") -> None:
         """Show what the command is waiting for, followed by its next action, ``then``.
 
-        On a narrow terminal, ``short_then`` replaces ``then`` if it is given. Call this repeatedly while the wait
-        lasts.
+        If ``short_then`` is given, it replaces ``then`` on a narrow terminal. Call this repeatedly while waiting.
         """
         at = self.clock.monotonic()
         if wait != self._wait:

@@ -1,6 +1,7 @@
 """The ``--fail-on`` option of `simian once` and `simian gameday`, which makes exit codes stricter for pipelines.
 
-After a failed run, the next run is denied or selects another target, so simply rerunning the CI job would make it pass.
+After a failed run, the next run is denied or selects another target, so without this option, simply rerunning the CI
+job would make the job pass.
 """
 
 from __future__ import annotations

@@ -48,7 +48,7 @@ def for_each_fleet(paths: Sequence[Path], act: Callable[[Path], FleetResult], fa
     """Call ``act`` with each configuration file in parallel, and return the worst exit code.
 
     Whatever ``act`` prints appears below the fleet's result line, and its JSON documents get a ``config_file`` field.
-    The last line starts with the text in ``failure`` and lists the fleets that failed.
+    If any fleets failed, a final line lists them after the text in ``failure``.
     """
     files = config_files(paths)
     printed = {file: output.Captured([], []) for file in files}

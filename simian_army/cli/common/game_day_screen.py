@@ -62,7 +62,10 @@ class Screen(Struct):
 
     @contextmanager
     def showing(self) -> Iterator[None]:
-        """If stdout is a file or a pipe, send progress to stderr within this block, then print the report to stdout."""
+        """If stdout is a file or a pipe, reserve it for the report.
+
+        In that case, progress goes to stderr inside the ``with`` block, and the report is printed when the block ends.
+        """
         self._countdown = Countdown(self.context.clock, self.context.zone, output.note if self.as_json else output.say)
         is_piped = not self.as_json and sys.stdout is not None and not sys.stdout.isatty()  # None if a shell closed it
         with redirect_stdout(sys.stderr) if is_piped else nullcontext():
@@ -74,7 +77,7 @@ class Screen(Struct):
             raise self._errors[0]
 
     def print_beginning(self, day: GameDayProgress, remark: str) -> None:
-        """Print the game day's ID and name, followed by a remark such as what Ctrl-C does."""
+        """Print the game day's ID and name, followed by a remark such as a note on what Ctrl-C does."""
         resumed = f", resumed (interruption {day.resumed})" if day.resumed else ""
         first = f", from step {day.first}" if day.first > 1 else ""
         self.say(f"game day {day.id}{resumed}{first}: {day.name}", "bold")

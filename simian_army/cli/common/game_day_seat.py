@@ -1,4 +1,7 @@
-"""Follow a game day in a terminal: show its progress, read typed commands, and notice if its process dies."""
+"""Follow a game day in a terminal.
+
+The terminal shows the game day's progress, reads typed commands, and detects if the process running the game day dies.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +57,7 @@ class Seat(Struct):
 
     @classmethod
     def take(cls, screen: Screen, day_id: str, remark: str) -> Seat:
-        """Start following a game day, and print its heading with a remark such as what Ctrl-C does."""
+        """Start following a game day, and print its heading with a remark such as a note on what Ctrl-C does."""
         log = GameDayLog(screen.context.ledger, screen.context.event_factory)
         day = log.read(day_id)
         screen.print_beginning(day, remark)
@@ -99,7 +102,7 @@ class Seat(Struct):
     def _report_loss(self, *, is_sure: bool) -> int:
         day = self.follower.day
         lost = "is gone" if is_sure else "has gone too long without reporting progress"
-        left = f"the watchdog will revert active faults at their deadline; `{simian('revert --all')}` does so now"
+        left = f"the watchdog will revert active faults at their deadlines; `{simian('revert --all')}` reverts them now"
         found = result("inconclusive", f"the leader of {day.id}, {day.leader}, {lost}: {left}{how_to_resume(day)}")
         if self.screen.as_json:
             output.dump({"gameday": day.id, "verdict": found.as_json()})

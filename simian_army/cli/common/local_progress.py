@@ -41,7 +41,7 @@ def _print_run(app: App, outcome: Outcome) -> None:
 
 
 def _wait_for_approval(app: App, outcome: Outcome, options: RunOptions, stop: threading.Event) -> bool:
-    """Inject faults as they are approved, until ``--wait`` expires. Return whether any are still pending."""
+    """Inject faults as they are approved, until ``--wait`` expires. Return whether any faults are still pending."""
     if not outcome.waiting:
         return False
 

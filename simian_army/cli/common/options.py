@@ -36,7 +36,7 @@ ConfigFiles = Annotated[
 ]
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 DryRun = Annotated[
-    bool, typer.Option("--dry-run", help="Change nothing, even if the configuration has dry_run: false.")
+    bool, typer.Option("--dry-run", help="Change nothing, even if the configuration sets `dry_run: false`.")
 ]
 PLACEHOLDER = "TEXT"
 """The placeholder for the value of ``--reason`` in suggested commands."""
@@ -59,7 +59,7 @@ Reason = Annotated[
 
 
 def _expect_name(namespace: str | None) -> str | None:
-    """Reject an empty namespace, as from an unset shell variable, so that it is not taken to mean all namespaces."""
+    """Reject an empty namespace, so that an unset shell variable is not taken to mean all namespaces."""
     if namespace is not None and not namespace.strip():
         raise UsageError("--namespace is empty: specify a namespace, or omit the option")
     return namespace
@@ -106,7 +106,7 @@ def check_writable(file: Path) -> None:
 
 
 def in_namespace(target: str, namespace: str | None) -> str:
-    """Return the name of a target with its namespace: ``deployment/web`` in ``shop`` is ``deployment shop/web``."""
+    """Add a namespace to a target's name: ``deployment/web`` in ``shop`` becomes ``deployment shop/web``."""
     if not namespace or not target:
         return target or namespace or ""
     kind, separator, name = target.replace("/", " ", 1).rpartition(" ")
@@ -127,7 +127,9 @@ def moment_of(text: str, clock: Clock) -> datetime:
         moment = datetime.fromisoformat(text)
         return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).astimezone(UTC)
     except (ValueError, OverflowError) as error:
-        raise UsageError(f"--since {text}: expected 2h, 1d or an ISO time such as 2026-11-23T10:00:00Z") from error
+        raise UsageError(
+            f"--since {text}: expected a duration such as 2h or 1d, or an ISO time such as 2026-11-23T10:00:00Z"
+        ) from error
 
 
 def read_config_leniently(config: Path) -> LoadedConfig:

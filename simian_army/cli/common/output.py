@@ -67,7 +67,7 @@ _captured: ContextVar[Captured | None] = ContextVar("captured", default=None)
 
 @contextmanager
 def capturing(captured: Captured) -> Iterator[None]:
-    """Collect this thread's output instead of printing it, so that several fleets' output is not interleaved."""
+    """Collect this thread's output instead of printing it, so that output from different fleets is not mixed."""
     token = _captured.set(captured)
     try:
         yield
@@ -100,7 +100,10 @@ def show(*texts: str) -> None:
 
 
 def can_show() -> bool:
-    """Return whether stderr supports a temporary status line. In a log file, its updates would pile up."""
+    """Return whether stderr is a terminal that can show a temporary status line.
+
+    In a log file, each update of the status line would add more text instead of replacing the previous one.
+    """
     return not _captured.get() and sys.stderr.isatty() and os.environ.get("TERM") != "dumb"
 
 
@@ -130,7 +133,7 @@ log.BEFORE_MESSAGE.append(clear)
 def say(text: str, style: str = "", hang: int | None = None) -> None:
     """Print text, wrapped to the terminal's width. Without a terminal, the width is ``COLUMNS`` or 80.
 
-    ``hang`` is the indent of continuation lines, and defaults to 2 more than that of the first line.
+    ``hang`` is the indent of continuation lines, and defaults to the first line's indent plus 2.
     """
     for line in text.split("\n"):
         for part in _wrapped(line, hang):
@@ -184,7 +187,7 @@ def remedy(text: str, lead: str, indent: int) -> None:
         lead, text = f"{lead}: {explained[1]}" if lead else explained[1], explained[2]
     if text.split(" ", 1)[0] in SHELL_COMMANDS:
         if _removes_opt_out(text):
-            lead = f"{lead or 'to allow it'}: its owner opted out; ask them before you remove the label"
+            lead = f"{lead or 'to allow it'} (its owner opted out; ask them before you remove the label)"
         if lead:
             say(f"{' ' * indent}{lead}:", "yellow")
         command(text, indent + 2)
@@ -224,7 +227,7 @@ def _print(line: str, style: str = "", *, err: bool = False) -> None:
 
 
 def _wants_colours() -> bool | None:
-    """Return True if the environment (such as FORCE_COLOR) turns colours on, False if it turns them off, or None."""
+    """Return True if the environment forces colours on, False if it turns them off, and None if it does neither."""
     if os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb":
         return False
     return True if os.environ.get("FORCE_COLOR") else None
@@ -312,7 +315,10 @@ count = counted
 
 
 def local(moment: datetime, zone: Any) -> str:
-    """Format a time in the given zone. The zone's name is included, since an hour repeats when daylight saving ends."""
+    """Format a time in the given time zone.
+
+    The zone's abbreviation is included, because an hour repeats when daylight saving time ends.
+    """
     return moment.astimezone(zone).strftime("%a %Y-%m-%d %H:%M:%S %Z")
 
 

@@ -30,7 +30,7 @@ from simian_army.results.runs import run_result
 
 
 class RequestedRun(Struct):
-    """A run that the agent executes for `simian once`, with its state according to the events read so far.
+    """A run that the agent executes for `simian once`, and its state based on the events read so far.
 
     ``answered`` is True once the agent has injected all faults or refused the request. ``refused`` holds the reason and
     exit code if the agent rejected the request. ``needed_approval`` holds the IDs of the targets whose faults required
@@ -145,7 +145,7 @@ def _refusal(answer: AuditEvent) -> Result:
 
 
 def still_pending_text() -> str:
-    """Explain what happens to a fault that is still unapproved when the command stops waiting."""
+    """Return a message about what happens to a fault that is still unapproved when the command stops waiting."""
     return (
         f"still waiting for approval: the agent (`{simian('run')}`) will inject the fault once it is approved; "
         f"see `{simian('status')}`"

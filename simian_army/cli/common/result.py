@@ -31,11 +31,11 @@ def print_result(result: Result, before: str = "") -> None:
     word = f"{before}{result.label}"
     say(f"{word[:1].upper()}{word[1:]}. {result}", COLORS[result.word])
     if result.state == STUCK:
-        say(f"`{simian('status')}` shows the remaining change, and the command that repairs it.")
+        say(f"`{simian('status')}` shows the change that was not reverted, and the command to repair the target.")
 
 
 class LastRun(Value):
-    """The event that started a run, its formatted time, and the run's result or current activity."""
+    """A summary of the last run: its starting event, its formatted start time, and its result or current activity."""
 
     fired: AuditEvent
     at: str
@@ -86,7 +86,7 @@ def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
 
 
 def print_steady_state(run: RunRecord) -> None:
-    """Print a line for each probe, with its values before, during and after the fault, and then the result."""
+    """Print each probe's values before, during and after the fault, followed by the steady-state result."""
     conclusion = run.steady_state
     if conclusion is None:
         return

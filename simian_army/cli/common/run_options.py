@@ -1,4 +1,7 @@
-"""The arguments of `simian once`. They have their own module so that start-up does not import the output code."""
+"""The arguments of `simian once`.
+
+They are in a separate module so that the output code does not have to be imported at start-up.
+"""
 
 from __future__ import annotations
 

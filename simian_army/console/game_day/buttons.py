@@ -38,7 +38,7 @@ class DayFile(Value):
 
 
 class Starter(Struct):
-    """Runs each game day that is started from the page in its own thread, until the console exits.
+    """Runs the game days that users start from the console, each in its own thread, until the console exits.
 
     ``_led`` maps game day ids to threads, and ``_stops`` maps threads to their stop events. ``_read`` caches each
     parsed file with its inode, change time and size.
@@ -70,7 +70,9 @@ class Starter(Struct):
         values = visit.values
         path = next((path for path in self.console.game_days if str(path) == values.get("file")), None)
         if path is None:
-            raise Refused("the console can only start files listed in `console.game_days` or on its command line")
+            raise Refused(
+                "the console can run only the game day files listed in `console.game_days` or on its command line"
+            )
         plan, first = self._load(path), _number(visit, "from")
         if plan.digest != values.get("digest"):
             raise Refused(f"{path} has changed since it was displayed, so nothing was started; review it and try again")

@@ -96,7 +96,7 @@ def _then(day: GameDayProgress) -> str:
     if not day.next_step:
         return "This is the last step."
     if day.held_because:
-        return f"Then the game day waits for confirmation ({day.held_because})."
+        return f"After this step, the game day will wait for confirmation ({day.held_because})."
     asks = day.planned[day.current - 1].ask and not day.dry_run
     return sentence(f"Next{', after confirmation' if asks else ''}: {day.title(day.next_step)}")
 

@@ -22,9 +22,10 @@ from simian_army.results.model import sentence
 class Plot(Value):
     """The plot of one probe's measurements.
 
-    ``owner`` is what the probe belongs to, such as ``step 2``. ``value`` is the latest sample, or the final result.
-    ``limits`` has the position (in percent from the top) and the label of each limit line. ``scale`` has the labels at
-    the top and bottom of the y-axis.
+    - ``owner``: what the probe belongs to, such as ``step 2``.
+    - ``value``: the latest sample, or the final result.
+    - ``limits``: each limit line's position, as a percentage from the top, and its label.
+    - ``scale``: the labels at the top and bottom of the y-axis.
     """
 
     name: str

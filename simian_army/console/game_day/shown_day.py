@@ -1,4 +1,4 @@
-"""Read the displayed game day from the ledger, regardless of which process leads it."""
+"""Read the displayed game day from the ledger, regardless of which process is running it."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ class ShownDay(Value):
 
     @property
     def latest(self) -> datetime:
-        """The latest time at which the game day's state is known. The leader's clock may be ahead of the local one."""
+        """The latest time at which the game day's state is known.
+
+        This can be later than ``now``, because the clock of the process that runs the game day may be ahead of ours.
+        """
         return max(self.now, self.events[-1].at) if self.is_live else self.events[-1].at
 
     def record(self, step: StepProgress) -> RunRecord:

@@ -70,7 +70,10 @@ class Row(Value):
 
 
 class TimeLine(Value):
-    """A game day's timeline. ``now`` is the current time in percent from the left; None unless the day is running."""
+    """A game day's timeline.
+
+    ``now`` is the current time's position as a percentage from the left, or None if the game day is not running.
+    """
 
     axis: Axis
     rows: Sequence[Row]
@@ -246,7 +249,7 @@ def _dot(name: str, axis: Axis, moment: float) -> Element:
 
 def _stretch_text(shown: ShownDay, stretch: Stretch) -> str:
     if stretch.kind == OPEN_END:
-        return "waiting for confirmation, with no known end"
+        return "waiting for confirmation (duration unknown)"
     if stretch.start >= shown.latest.timestamp() and shown.is_live:
         length = span(timedelta(seconds=ceil(stretch.end - stretch.start)))
         planned = "a pause" if stretch.kind == PAUSE else "its fault"

@@ -38,7 +38,7 @@ RECENT_DAYS = 8
 class ListedDay(Value):
     """A game day in the list of recent ones.
 
-    ``is_led`` is whether its leader process is running, or None if unknown.
+    ``is_led`` indicates whether the process that leads the game day is alive. It is None if that is unknown.
     """
 
     day: GameDayProgress

@@ -10,7 +10,7 @@ from simian_army.core.values import Value
 
 
 class AwsRegion(Protocol):
-    """Sends arbitrary requests to one account and region. Service and operation names follow boto3 and the API."""
+    """Sends arbitrary requests to one account and region. Service and operation names follow boto3 and the AWS API."""
 
     def read(self, service: str, operation: str, **params: Any) -> dict[str, Any]:
         """Send a read-only request, with retries, and return the response."""
@@ -36,7 +36,7 @@ class AwsPort(Protocol):
     def get(self, target: Target) -> dict[str, Any] | None:
         """Return the target as the API describes it, with ``Tags`` as a mapping.
 
-        None if it does not exist, or if the instance is terminated.
+        Return None if the target does not exist or is a terminated instance.
         """
         ...
 
@@ -104,7 +104,7 @@ class AwsPort(Protocol):
         """Remove any remaining tags of this run's mark. Do nothing if there is no mark or it belongs to another run.
 
         ``obj`` is a freshly read instance; if omitted, the target is read first. A mark that this process wrote is
-        removed even if AWS does not show it yet.
+        removed even if it is not visible yet, because AWS tags are eventually consistent.
         """
         ...
 
@@ -121,16 +121,20 @@ class AwsPort(Protocol):
         ...
 
     def describe_marks(self, obj: Json) -> str:
-        """Describe the marks that any fleet's faults have left on an object from ``get``; empty if there are none."""
+        """Describe the fault marks of all fleets on an object returned by ``get``; empty if there are none."""
         ...
 
     def has_mark(self, obj: Json, mark: Mark) -> bool:
-        """Return True if an object from ``get`` has any of this mark's tags, including ones AWS does not show yet."""
+        """Return True if an object returned by ``get`` has any of this mark's tags.
+
+        AWS tags are eventually consistent, so a new mark may not be visible yet. An object that shows no marks is
+        therefore treated as having this mark if this process wrote it.
+        """
         ...
 
 
 class Alarm(Value):
-    """A CloudWatch alarm. ``scope`` is account/region, ``state`` is ``OK``, ``ALARM`` or ``INSUFFICIENT_DATA``."""
+    """A CloudWatch alarm. ``scope`` is account/region, and ``state`` is ``OK``, ``ALARM`` or ``INSUFFICIENT_DATA``."""
 
     name: str
     scope: str
@@ -139,7 +143,7 @@ class Alarm(Value):
 
 
 def addresses_of_aws(obj: Json) -> list[str]:
-    """Return the instance's public IP addresses that AWS owns. Elastic IPs belong to an account, and are excluded."""
+    """Return the instance's AWS-owned public IP addresses. Elastic IPs are excluded, as they belong to an account."""
     associations = [interface.get("Association") or {} for interface in obj.get("NetworkInterfaces") or ()]
     return [
         str(association["PublicIp"])

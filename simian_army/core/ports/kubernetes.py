@@ -66,7 +66,7 @@ class KubernetesPort(Protocol):
         ...
 
     def unmark(self, obj: Json, mark: Mark) -> list[Json]:
-        """Return the JSON Patch that removes a fault's mark from an object; empty if it has no mark from that run."""
+        """Return the JSON Patch that removes a fault's mark from an object; empty if that run left no mark on it."""
         ...
 
 
@@ -220,7 +220,7 @@ class PodReadPort(Protocol):
         ...
 
     def watch(self, pod: Target, version: str, seconds: int) -> Iterator[dict[str, Any]]:
-        """Yield each state of the pod after a resourceVersion, until it is gone or ``seconds`` have passed."""
+        """Yield each state of the pod after this resourceVersion, until the pod is gone or ``seconds`` have passed."""
         ...
 
 
@@ -241,7 +241,7 @@ class KubernetesResiliencePort(KubernetesCreatePort, KubernetesServicePort, Prot
         ...
 
     def config_maps(self, scope: str) -> Mapping[str, Json]:
-        """Return the data of a namespace's ConfigMaps by name; empty unless the configuration allows searching them."""
+        """Return the data of each ConfigMap in a namespace, by name; empty if searching ConfigMaps is not enabled."""
         ...
 
     def missing_permissions(
@@ -285,7 +285,7 @@ class KubernetesExecPort(KubernetesPort, Protocol):
 
 
 class ObjectEvent(Value):
-    """A Kubernetes Event ``about`` an object, which `kubectl describe` shows with that object.
+    """A Kubernetes Event ``about`` an object. `kubectl describe` shows the Event with that object.
 
     ``name`` uniquely identifies the Event. ``reason`` is a CamelCase word. ``reporter`` names the fleet.
     """
@@ -336,7 +336,7 @@ class KubernetesSecretPort(KubernetesPort, Protocol):
 
 
 class ExtensionService(Value):
-    """A Service that the API server calls: ``used_by`` is the webhook, API service or custom resource that names it."""
+    """A Service that the API server calls. ``used_by`` is the webhook, API service or CRD that refers to it."""
 
     used_by: str
     scope: str

@@ -19,7 +19,7 @@ class Removal(Value):
     - ``proxy``: the toxics' proxy as it was last read; None if the server has no proxy with that name.
     - ``removed``: True if any of the toxics existed beforehand.
     - ``trouble``: why the removal could not be verified; empty if it was verified.
-    - ``under_way``: the removal of some toxics has not started yet.
+    - ``under_way``: True if the removal is incomplete because some delete requests have not been sent yet.
     """
 
     proxy: dict[str, Any] | None = None
@@ -38,7 +38,7 @@ class ToxiproxyPort(Protocol):
     def get(self, target: Target) -> dict[str, Any] | None:
         """Return the proxy as the server's API describes it: ``enabled``, ``listen``, ``upstream``, ``toxics``.
 
-        None if the server has no proxy with that name.
+        Return None if the server has no proxy with that name.
         """
         ...
 
@@ -100,7 +100,7 @@ PARAMS: Mapping[str, Param] = {
         "random variation of the packet size; must be less than `slice_size`; defaults to 0", unit="bytes"
     ),
     "slice_delay": _delay("delay between the split packets; defaults to 0"),
-    "data_limit": _amount("close the connection after this much data", unit="bytes"),
+    "data_limit": _amount("close the connection after this much data is transferred", unit="bytes"),
     "stream": Param(
         str,
         "`downstream` affects responses, and `upstream` requests",
@@ -141,13 +141,15 @@ def check_toxics(fault: Fault) -> None:
     """Check that a fault's parameters are compatible. ``read_params`` has already validated each one.
 
     Raises:
-        Refused: the parameters conflict, or would break more connections than they specify.
+        Refused: the parameters conflict, or the fault would break more connections than its ``toxicity`` specifies.
     """
     toxics_from_params(fault)
     if fault.params.get("reset") is not None and _is_share(fault):
-        problem = "with a reset, toxiproxy also drops unsent data on the other connections"
-        advice = "remove toxicity, or use data_limit: 0 to close a fraction of the connections without a reset"
-        raise Refused(f"toxicity is {fault.params['toxicity']:g} with reset: {problem}; {advice}")
+        problem = "toxiproxy would also drop unsent data on the connections that are not reset"
+        advice = "remove `toxicity`, or use `data_limit: 0` to close a fraction of the connections without a reset"
+        raise Refused(
+            f"`reset` cannot be combined with a toxicity of {fault.params['toxicity']:g}, because {problem}; {advice}"
+        )
 
 
 def toxic_warnings(fault: Fault) -> Iterator[str]:
@@ -155,7 +157,7 @@ def toxic_warnings(fault: Fault) -> Iterator[str]:
     if fault.params.get("timeout") is not None and _is_share(fault):
         yield (
             "when `timeout` ends, toxiproxy closes all connections, not only the affected ones; to stall only a "
-            "fraction of them, use `latency: 60000`"
+            "fraction of the connections, use `latency: 60000`"
         )
 
 
@@ -173,9 +175,9 @@ def toxics_from_params(fault: Fault) -> tuple[Json, ...]:
     params = {name: given.get(name, param.default) for name, param in PARAMS.items()}
     details = [name for name in ("slice_variation", "slice_delay") if params[name] is not None]
     if details and params["slice_size"] is None:
-        raise Refused(f"{details[0]} has no effect without slice_size; set slice_size to a number of bytes")
+        raise Refused(f"{details[0]} has no effect without `slice_size`; set `slice_size` to a number of bytes")
     if (params["slice_variation"] or 0) >= (params["slice_size"] or 1):  # it may crash toxiproxy
-        raise Refused(f"slice_variation is {params['slice_variation']}, but must be less than slice_size")
+        raise Refused(f"slice_variation is {params['slice_variation']}, but must be less than `slice_size`")
     toxics = tuple(
         {"type": kind, "stream": direction, "toxicity": params["toxicity"], "attributes": attributes}
         for kind, attributes in _types(fault)
@@ -258,14 +260,16 @@ def differences(wanted: Json, actual: Json) -> str:
 def _attributes(kind: str, attributes: object) -> dict[str, int]:
     known = TOXICS[kind]
     if not isinstance(attributes, Mapping):
-        raise Refused(f"the attributes of a {kind} toxic are {attributes!r}; allowed: a mapping of {', '.join(known)}")
+        raise Refused(
+            f"the attributes of a {kind} toxic must be a mapping, not {attributes!r}; allowed keys: {', '.join(known)}"
+        )
     unknown = sorted(str(name) for name in attributes if name not in known)
     if unknown:
         raise Refused(f"a {kind} toxic has no attribute {', '.join(unknown)}; known: {', '.join(known)}")
     for name, value in attributes.items():
         _value(name, value, known[name])
     if kind == "slicer" and attributes.get("average_size", 0) <= attributes.get("size_variation", 0):
-        raise Refused("average_size must be greater than size_variation, or the toxiproxy server crashes")
+        raise Refused("`average_size` must be greater than `size_variation`, or the toxiproxy server would crash")
     return {name: attributes.get(name, 0) for name in known}
 
 

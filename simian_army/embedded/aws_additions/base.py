@@ -72,9 +72,10 @@ class AwsRequest(Value):
 
 
 class Addition:
-    """Base class for overriding moto: each method, such as ``stop_task``, handles that action of ``service``.
+    """Base class for overriding moto. Each method handles the ``service`` action of the same name.
 
-    A method takes the ``AwsRequest``, and returns the response in boto3's format or raises ``AwsError``.
+    A method, such as ``stop_task``, takes the ``AwsRequest``. It returns the response in boto3's format or raises
+    ``AwsError``.
     """
 
     service: ClassVar[str]
@@ -168,7 +169,7 @@ def _protocol(service: str) -> str:
 
 
 def _routes(service: str) -> Iterator[tuple[str, re.Pattern[str]]]:
-    """Yield each action with its method and path pattern, for a service whose requests do not name the action."""
+    """Yield each action with its HTTP method and path pattern, for a service whose requests do not name the action."""
     model = _model(service)
     for name in model.operation_names:
         http = model.operation_model(name).http

@@ -31,7 +31,7 @@ class Ecs(Addition):
     Accounts are not distinguished. Tests may read and change these attributes:
 
     - ``tasks``: the tasks in DescribeTasks format, keyed by ARN.
-    - ``changed``: fields of a service that moto does not store, such as ``deployments``, by service name.
+    - ``changed``: the service fields that moto does not store, such as ``deployments``, by service name.
     - ``protected``, ``unhealthy``: the ARNs of tasks with scale-in protection, and of those that fail their load
       balancer's health check.
     - ``is_paused``: if True, tasks change state only when ``step`` is called, instead of immediately.
@@ -132,7 +132,7 @@ class Ecs(Addition):
         return {"tasks": [task | hidden for task in found], "failures": failures}
 
     def get_task_protection(self, request: AwsRequest) -> Body:
-        """Return the scale-in protection status of tasks. Only tasks that belong to a service have one."""
+        """Return the scale-in protection status of tasks. Only tasks that belong to a service have this status."""
         found, failures = self._named_tasks(request)
         arns = {task["taskArn"]: "startedBy" in task for task in found}
         failures += [{"arn": arn, "reason": "TASK_NOT_VALID"} for arn, has_service in arns.items() if not has_service]
@@ -148,7 +148,10 @@ class Ecs(Addition):
         return {"task": task}
 
     def _cluster(self, request: AwsRequest, batch: str = "", most: int = _PAGE) -> str:
-        """Return the ARN of the request's cluster, checking that the list ``batch`` has at most ``most`` items."""
+        """Return the ARN of the request's cluster.
+
+        Also check that the request parameter named by ``batch`` has at most ``most`` items.
+        """
         if len(request.params.get(batch, ())) > most:
             raise AwsError("InvalidParameterException", f"{batch} can have at most {most} items.")
         arn = self._clusters.get((request.region, request.params.get("cluster", "default").rpartition("/")[2]))

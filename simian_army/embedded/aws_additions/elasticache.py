@@ -14,7 +14,7 @@ _GROUP, _NODE = "replication-group", "cache-cluster"
 class ElastiCache(Failovers):
     """Simulates a failover that promotes a replica, then replaces the old primary. The group stays ``available``.
 
-    The simulation knows only the replication groups that an earlier ``DescribeReplicationGroups`` request returned.
+    The simulation covers only the replication groups that an earlier ``DescribeReplicationGroups`` request returned.
     """
 
     service: ClassVar[str] = "elasticache"

@@ -28,7 +28,7 @@ class Failovers(Addition):
         self.fields[name] = {**self.fields.get(name, {}), **fields}
 
     def report(self, source: str, source_type: str, message: str, ago: timedelta = timedelta(0)) -> None:
-        """Add an event that ``DescribeEvents`` returns, dated ``ago`` in the past."""
+        """Add an event for ``DescribeEvents`` to return. Its timestamp is the current time minus ``ago``."""
         event = {"SourceIdentifier": source, "SourceType": source_type, "Message": message}
         self.events.append({**event, "Date": SystemClock().now() - ago})
 

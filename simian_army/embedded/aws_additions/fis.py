@@ -1,4 +1,4 @@
-"""FIS experiments. moto stores the templates, but its own experiments complete after three reads."""
+"""Simulate FIS experiments, because moto's complete after only three reads. moto still stores the templates."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ARC zonal shifts, which moto lacks, and the attributes of shiftable resources that moto does not store."""
+"""Simulate ARC zonal shifts, which moto lacks, and the related resource attributes, which moto does not store."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""Create, update and delete the objects of the embedded Kubernetes.
+"""Create, update and delete the objects of the embedded Kubernetes cluster.
 
-Every write by a request or a controller goes through here, except that the manager removes empty namespaces itself.
+All writes by requests and controllers go through this module, except that the controller manager removes empty
+namespaces itself.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The fields that the embedded Kubernetes fills in on creation, such as spec defaults and the initial status."""
+"""The fields that the embedded API server fills in on creation, such as spec defaults and the initial status."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Errors of the embedded Kubernetes, returned as Status objects with a real API server's wording."""
+"""The embedded Kubernetes API's errors, returned as Status objects with a real API server's wording."""
 
 from __future__ import annotations
 

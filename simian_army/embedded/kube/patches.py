@@ -1,4 +1,4 @@
-"""Apply JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7386), as the embedded Kubernetes does for a PATCH."""
+"""Apply JSON Patch (RFC 6902) and JSON Merge Patch (RFC 7386) for PATCH requests to the embedded API server."""
 
 from __future__ import annotations
 

@@ -78,7 +78,7 @@ def must_be_reached(cluster: Cluster, version: int) -> None:
     """Raise an error if the requested resource version is newer than the server's.
 
     Raises:
-        ApiError: 504, the version is too large.
+        ApiError: 504 if the version is too large.
     """
     current = cluster.store.version
     if version > current:
@@ -89,7 +89,7 @@ def page(cluster: Cluster, route: Route, query: Query) -> tuple[list[Json], Json
     """Return the objects of one page, and the metadata of the list.
 
     Raises:
-        ApiError: 400, the query is invalid; 410, the version is too old.
+        ApiError: 400 if the query is invalid; 410 if the version is too old.
     """
     match = selects(route.resource, query.get("labelSelector", ""), query.get("fieldSelector", ""))
     limit = max(number(query, "limit") or 0, 0)
@@ -133,7 +133,7 @@ def form(accept: str) -> str:
     """Return the first supported format in an Accept header: ``whole``, ``Table`` or a PartialObjectMetadata kind.
 
     Raises:
-        ApiError: 406, none of the formats is supported.
+        ApiError: 406 if none of the formats is supported.
     """
     for choice in accept.split(","):
         media, *rest = (part.strip() for part in choice.split(";"))
@@ -154,7 +154,7 @@ def shaped(cluster: Cluster, obj: Json, wanted: str, resource: Resource) -> Json
     """Return an object in the response format ``wanted``: in full, as a table, or as metadata only.
 
     Raises:
-        ApiError: 406, the format applies only to lists.
+        ApiError: 406 if the format applies only to lists.
     """
     if wanted == TABLE:
         return listed(cluster, [obj], wanted, resource, {"resourceVersion": meta(obj).get("resourceVersion", "")})
@@ -174,7 +174,7 @@ def listed(cluster: Cluster, items: list[Json], wanted: str, resource: Resource,
     """Return a list of objects in the response format ``wanted``. ``head`` is the list's metadata.
 
     Raises:
-        ApiError: 406, the format applies only to single objects.
+        ApiError: 406 if the format applies only to single objects.
     """
     if wanted == TABLE:
         return table(items, resource, head, cluster.clock.now())

@@ -54,21 +54,21 @@ class Request:
         """Return the query parameters.
 
         Raises:
-            ApiError: 400, a parameter is not in ``allowed``, or is repeated.
+            ApiError: 400 if a parameter is not in ``allowed``, or is repeated.
         """
         pairs = parse_qsl(self.target.partition("?")[2], keep_blank_values=True)
         for name, _ in pairs:
             if name not in allowed:
                 raise bad_request(f"the embedded API server does not support the query parameter {name!r} here")
         if len(dict(pairs)) != len(pairs):
-            raise bad_request("a query parameter is given twice")
+            raise bad_request("a query parameter is specified more than once")
         return dict(pairs)
 
     def json(self) -> Any:
         """Return the JSON value in the body.
 
         Raises:
-            ApiError: 400, the body is not JSON.
+            ApiError: 400 if the body is not JSON.
         """
         try:
             return json.loads(self.body)
@@ -79,7 +79,7 @@ class Request:
         """Return the JSON object in the body; an empty one if there is no body.
 
         Raises:
-            ApiError: 400, the body is not a JSON object.
+            ApiError: 400 if the body is not a JSON object.
         """
         found = self.json() if self.body else {}
         if not isinstance(found, dict) or not isinstance(found.get("metadata") or {}, dict):
@@ -100,7 +100,7 @@ def route(path: str, kinds: Catalogue) -> Route:
     """Parse a request path into its resource, namespace, name and subresource.
 
     Raises:
-        ApiError: 404, there is no such resource.
+        ApiError: 404 if there is no such resource.
     """
     steps = path.strip("/").split("/")
     if steps[0] == "api":
@@ -152,7 +152,7 @@ def deletion(query: Mapping[str, str], body: Json) -> WriteOptions:
     """Return a delete request's options, from the query or else from the DeleteOptions in the body.
 
     Raises:
-        ApiError: 400 or 422, the options are invalid.
+        ApiError: 400 or 422 if the options are invalid.
     """
     preconditions = body.get("preconditions") or {}
     policy = query.get("propagationPolicy") or body.get("propagationPolicy") or ""

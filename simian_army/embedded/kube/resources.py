@@ -1,4 +1,4 @@
-"""The resources of the embedded Kubernetes: the built-in ones, and those of CustomResourceDefinitions."""
+"""The embedded API server's resource types: the built-in ones, and those defined by CustomResourceDefinitions."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ def compile_query(query: str) -> LabelMatcher:
     An empty selector matches everything.
 
     Raises:
-        ApiError: 400, the selector is invalid.
+        ApiError: 400 if the selector is invalid.
     """
     try:
         return label_selectors.compile_query(query)
@@ -38,7 +38,7 @@ def compile_selector(selector: Json | None) -> LabelMatcher:
     A selector of None matches nothing, and an empty selector matches everything.
 
     Raises:
-        ApiError: 400, the selector has an unknown operator.
+        ApiError: 400 if the selector has an unknown operator.
     """
     try:
         return label_selectors.compile_selector(selector)
@@ -50,7 +50,7 @@ def compile_field_query(resource: Resource, query: str) -> Match:
     """Return a function that matches objects against a request's ``fieldSelector``.
 
     Raises:
-        ApiError: 400, the selector is invalid, or uses a field that this kind does not support.
+        ApiError: 400 if the selector is invalid, or uses a field that this kind does not support.
     """
     tests = [_field(resource, part) for part in re.split(r"(?<!\\),", query) if part]
     return lambda obj: all(test(obj) for test in tests)
@@ -88,7 +88,7 @@ def selects(resource: Resource, labels: str, fields: str) -> Match:
     """Return a function that matches objects against a request's label selector and field selector.
 
     Raises:
-        ApiError: 400, a selector is invalid.
+        ApiError: 400 if a selector is invalid.
     """
     by_label, by_field = compile_query(labels), compile_field_query(resource, fields)
     if not fields:

@@ -180,7 +180,7 @@ class _Http(ThreadingHTTPServer):
                 continue
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Ignore clients that close their connection."""
+        """Ignore errors while handling a request, such as a client closing its connection."""
 
 
 def _handler(server: KubeServer) -> type[BaseHTTPRequestHandler]:

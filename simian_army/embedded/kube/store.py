@@ -1,4 +1,4 @@
-"""Store the objects of the embedded Kubernetes with their recent changes, and notify listeners of each change."""
+"""Store the embedded cluster's objects and their recent changes, and notify listeners of each change."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Index:
         return list(self._keys.get(("owner", uid), ()))
 
     def labelled(self, resource: str, namespace: str, label: tuple[str, str]) -> list[Key]:
-        """Return the keys of a resource's objects in a namespace that have this label."""
+        """Return the keys of the objects that have this label, within one resource type and namespace."""
         return list(self._keys.get(("label", resource, namespace, *label), ()))
 
     def on_node(self, node: str) -> list[Key]:
@@ -89,7 +89,7 @@ class TooOld(Exception):
 
 
 class Store:
-    """Stores all objects, which are never modified in place. Hold ``lock`` for a read-modify-write."""
+    """Stores all objects, which are never modified in place. Hold ``lock`` during a read-modify-write sequence."""
 
     def __init__(self) -> None:
         self.lock = threading.RLock()

@@ -21,7 +21,7 @@ def check(resource: Resource, obj: Json) -> None:
     """Validate an object before it is stored.
 
     Raises:
-        ApiError: 422, naming the invalid field.
+        ApiError: 422 if the object is invalid. The error names the invalid field.
     """
     name = name_of(obj)
     if len(name) > 253 or not NAME.fullmatch(name):
@@ -101,7 +101,7 @@ def check_update(resource: Resource, old: Json, new: Json) -> None:
     """Validate an update from ``old`` to ``new``.
 
     Raises:
-        ApiError: 422, the update changes an immutable field, or the new object is invalid.
+        ApiError: 422 if the update changes an immutable field, or the new object is invalid.
     """
     name = name_of(old)
     if resource == POD and _immutable_part(spec_of(old)) != _immutable_part(spec_of(new)):

@@ -24,10 +24,10 @@ BOOKMARK = 2.0  # a bookmark event is sent this many seconds before the watch ti
 def watch(
     cluster: Cluster, route: Route, query: dict[str, str], wanted: str, stopping: threading.Event
 ) -> Iterator[Json]:
-    """Return an iterator over the watch events that match the request, as they happen.
+    """Return an iterator that yields the request's matching watch events as they occur.
 
     Raises:
-        ApiError: 400, the query is invalid; 410, the version is too old.
+        ApiError: 400 if the query is invalid; 410 if the version is too old.
     """
     if route.name or query.get("sendInitialEvents"):
         raise bad_request("the embedded API server watches only collections, and does not support sendInitialEvents")

@@ -113,7 +113,7 @@ def _patching(request: Request) -> Any:
 
 
 def _is_plain(value: Any) -> bool:
-    """Return True if a strategic merge patch has no lists or directives, and so equals a JSON merge patch."""
+    """Return True if a strategic merge patch has no lists or directives, so that it is also a JSON merge patch."""
     if isinstance(value, dict):
         return all(not key.startswith("$") and _is_plain(inner) for key, inner in value.items())
     return not isinstance(value, list)

@@ -45,7 +45,7 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, answ
 
 
 def cleaned(path: str) -> str:
-    """Return the canonical path, to which requests are redirected: one with no empty, ``.`` or ``..`` segments."""
+    """Return the path without empty, ``.`` or ``..`` segments. Requests are redirected to this canonical path."""
     plain = posixpath.normpath("/" + path.lstrip("/"))
     return plain if plain == "/" or not path.endswith("/") else f"{plain}/"
 

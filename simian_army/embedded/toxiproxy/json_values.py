@@ -1,4 +1,4 @@
-"""Parse the values in JSON requests to the embedded toxiproxy, with the real server's strictness and errors."""
+"""Parse JSON requests to the embedded toxiproxy as strictly as the real server does, and with the same errors."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def value_of(body: bytes) -> Any:
 
 
 def object_of(value: Any, what: str) -> Json:
-    """Return a JSON object's members by lower-case name; null counts as empty.
+    """Return a JSON object's members by lower-case name. A null value is treated as an empty object.
 
     ``what`` is the object's name in error messages.
 

@@ -1,4 +1,4 @@
-"""One direction of a connection through the embedded toxiproxy, which forwards data through the active toxics."""
+"""Forward data through the active toxics, in one direction of a connection to the embedded toxiproxy."""
 
 from __future__ import annotations
 

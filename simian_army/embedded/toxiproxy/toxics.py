@@ -27,7 +27,7 @@ ATTRIBUTES: Mapping[str, tuple[str, ...]] = {
 class Toxic:
     """A toxic on a proxy.
 
-    The event ``over`` is set when the toxic is removed or changed. This releases any data that the toxic is delaying.
+    The ``over`` event is set when the toxic is removed or changed. This releases any data that the toxic is delaying.
     """
 
     name: str

@@ -1,1 +1,1 @@
-"""Forecasts: simulate runs by performing the engine's steps that precede the injection, without changing anything."""
+"""Forecast runs by taking them through the engine's steps up to the injection, without changing anything."""

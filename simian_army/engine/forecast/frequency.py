@@ -59,8 +59,8 @@ class FrequencyEstimate(Struct):
     def add_refused(self, checked_fault: CheckedFault) -> None:
         """Exclude a denied fault's group from the estimate, unless the denial is temporary.
 
-        A denial by one of the ``temporary`` guards still counts as permanent if its fix has the type ``other``, such as
-        adding replicas.
+        A denial by one of the ``temporary`` guards still counts as permanent if the suggested fix is of type ``other``
+        (for example, adding replicas).
         """
         self._tried.add(group_label(checked_fault.fault.target))
         for verdict in denials(checked_fault.verdicts):
@@ -73,7 +73,7 @@ class FrequencyEstimate(Struct):
         return self._tried | self._planned.keys()
 
     def over(self, days: timedelta) -> Mapping[str, Frequency]:
-        """Return every group that gets or could get a fault, ordered by expected faults, highest first."""
+        """Return the fault frequency of each group that could get a fault, highest expected frequency first."""
         expected, excluded = Counter[str](), self._refused - self._planned.keys()
         shared: list[tuple[float, Mapping[str, float]]] = list(self._paced)
         for (candidates_id, grouped), faults in self._shares.items():

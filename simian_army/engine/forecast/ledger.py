@@ -22,9 +22,10 @@ WHOLE = timedelta(minutes=1)
 
 
 class SimulatedFault(Struct):
-    """A simulated fault that is active until ``ends``. If ``hides`` is set, listings omit its target until then.
+    """A simulated fault that is active until ``ends``.
 
-    The target's group recovers at the time ``judged``, and ``known`` is True once the outcome has been recorded.
+    If ``hides`` is set, the target is omitted from target listings until then. ``judged`` is the time at which the
+    target's group recovers, and ``known`` is True once the outcome has been recorded.
     """
 
     attempt: Attempt
@@ -71,7 +72,7 @@ class SimulatedLedger(Struct):
 
     @property
     def hidden(self) -> frozenset[str]:
-        """Return the ids of the targets that listings currently omit because of their fault."""
+        """Return the ids of the targets that an active fault currently hides from target listings."""
         return frozenset(fault.attempt.target for fault in self._open if fault.hides and fault.attempt.open)
 
     def holder(self, target: str) -> str:
@@ -80,7 +81,10 @@ class SimulatedLedger(Struct):
         return next((attempt.run for attempt in attempts if attempt.target == target and attempt.open), "")
 
     def advance(self, now: datetime) -> None:
-        """Advance the simulation to ``now``. Expired faults are reverted, and pass once their groups recover."""
+        """Advance the simulation to ``now``.
+
+        Faults that have expired are reverted. Each one passes once its group has recovered.
+        """
         self.now = now
         for fault in self._open:
             if fault.attempt.open and now > fault.ends:

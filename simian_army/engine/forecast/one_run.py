@@ -59,7 +59,7 @@ class Forecast:
 
 
 class ScreenedCandidates(NamedTuple):
-    """The targets that are eligible at a given time, together with all targets that the search found."""
+    """The targets that are eligible at a given time, together with all targets found, grouped for the guards."""
 
     candidates: Candidates
     neighbours: Neighbours

@@ -78,7 +78,7 @@ class CachedPlatform(Struct):
         floors_after = tuple(
             replace(floor, room=None if floor.room is None else floor.room + len(back)) for floor in health.floors
         )
-        detail = f"{health.detail}, and {len(back)} more will recover when their faults end"
+        detail = f"{health.detail}, and {len(back)} more will recover when the active faults end"
         return replace(health, whole=len(up) >= health.wanted, ready=len(up), detail=detail, floors=floors_after, up=up)
 
     def identity(self, target: Target) -> Identity:
@@ -97,8 +97,8 @@ class CachedPlatform(Struct):
 class PreparedFault(Value):
     """Wraps a fault ``kind`` so that each target is prepared only once.
 
-    ``held`` are the ids of the targets with an active fault. They are not prepared, because their state after the
-    fault is not known yet.
+    ``held`` contains the ids of the targets with an active fault. These targets are not prepared, because their state
+    after the fault is not known yet.
     """
 
     kind: FaultKind

@@ -48,7 +48,7 @@ class PaceCheck(Value):
 
 
 class EmptyModeCheck(Value):
-    """Deny faults while the monkey's `mode` selects nothing, such as 10 % of 6 pods.
+    """Deny faults while the monkey's `mode` selects nothing, such as 10% of 6 pods.
 
     A manual run at the time ``now`` is still allowed, because it can name its target.
     """
@@ -60,8 +60,8 @@ class EmptyModeCheck(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny future scheduled runs, but allow a manual run now."""
         by_hand = scene.now <= self.now
-        suffix = "; a manual run with --target is always possible" if by_hand else ": percentages are rounded down"
-        return Verdict(self.name, by_hand, f"the monkey's mode selects 0 of {self.eligible}{suffix}")
+        suffix = "; a manual run with --target is always possible" if by_hand else ", as percentages are rounded down"
+        return Verdict(self.name, by_hand, f"the monkey's mode selects 0 of {self.eligible} eligible targets{suffix}")
 
 
 class DryRunCheck(Value):
@@ -81,12 +81,12 @@ class DryRunCheck(Value):
             return Verdict(self.name, allowed=True, reason="this is not a dry run")
         subject = "the fleet"
         change = (
-            "set dry_run: false in the configuration; "
-            "all monkeys then inject real faults, except those with their own dry_run: true"
+            "set `dry_run: false` in the configuration; "
+            "all monkeys then inject real faults, except those that set `dry_run: true` themselves"
         )
         if self.monkey:
             subject = f"monkey {self.monkey}"
-            change = f"set dry_run: false for {subject}; that monkey then injects real faults"
+            change = f"set `dry_run: false` for {subject}; that monkey then injects real faults"
         if self.also:
             change = f"{self.also}; then {change}"
         reason = f"dry run: {subject} plans, checks every guard and logs the result, but changes nothing"
@@ -94,7 +94,7 @@ class DryRunCheck(Value):
 
 
 def pace_checks(entry: ConfiguredMonkey, run: Run, pacing: Pacing, members: Sequence[Target]) -> Sequence[Guard]:
-    """Return a check that it is this group's turn for a fault, or no checks if the monkey does not select by group."""
+    """Return the check for whether it is this group's turn, or no checks if the monkey does not select by group."""
     return () if pace_of(entry, members) is None else (PaceCheck(entry, run, pacing, members),)
 
 

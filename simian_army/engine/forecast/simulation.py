@@ -90,7 +90,8 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            return Verdict(self.name, allowed=True, reason="not checked: there are too many selected targets to read")
+            reason = "not checked: the forecast reads only a limited number of the selected targets"
+            return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)
         return cached_platform.once((self.name, scene.entry, target.id), lambda: self.guard(scene))

@@ -43,7 +43,7 @@ GROUPS = 10
 class LaterAnswer(Value):
     """The guards' verdicts for a future run.
 
-    ``changed`` has the verdicts that differ from the current ones, and ``denied`` has all denials.
+    ``changed`` contains the verdicts that differ from the current ones, and ``denied`` contains all denials.
     """
 
     at: datetime
@@ -60,7 +60,7 @@ class MonkeyAnswer(Value):
     - ``findings``: the findings of a read-only monkey, which has no fault and no verdicts.
     - ``later``: the monkey's next runs, assuming that nothing but the time changes.
     - ``approval``: True if the monkey's faults need approval.
-    - ``warnings``: the warnings to show before the fault is allowed.
+    - ``warnings``: the fault kind's warnings about injecting this fault.
     """
 
     entry: str
@@ -99,8 +99,8 @@ class PlaceAnswer(Value):
 class UpcomingFires(Value):
     """When each monkey runs next.
 
-    ``after_rollouts`` names the monkeys that are triggered by rollouts. Such a run always selects at least one of the
-    workload's targets.
+    ``after_rollouts`` names the monkeys that are triggered by rollouts. A run that is triggered by a workload's rollout
+    always selects at least one of that workload's targets.
     """
 
     upcoming: Callable[[str, datetime], Iterator[datetime]]
@@ -120,7 +120,7 @@ class CurrentAnswer(NamedTuple):
 class WhyReport:
     """Explains whether targets could get a fault. All targets are listed once, when the report is created.
 
-    ``found`` has each monkey's targets. ``all_targets`` also includes those that no monkey selects.
+    ``found`` contains each monkey's targets. ``all_targets`` also includes the targets that no monkey selects.
     """
 
     context: EngineContext
@@ -220,13 +220,13 @@ class WhyReport:
         return replace(answer, later=later, approval=entry.approval is not None, warnings=warnings)
 
     def _needed_when_live(self, scene: Scene) -> str:
-        """Return the setting that the identity guard would require for real faults, but does not check in a dry run."""
+        """In a dry run, return the setting that the identity guard would require before allowing real faults."""
         live = replace(scene, dry_run=False)
         denied = denials([ask_guard(guard, live) for guard in self.context.guards if guard.name == IDENTITY])
         return next((verdict.fix.text for verdict in denied if verdict.fix), "") if scene.dry_run else ""
 
     def _unchecked_answer(self, entry: ConfiguredMonkey, fault: Fault, error: Refused | PlatformError) -> MonkeyAnswer:
-        """Return the result when the guards cannot be called, because the fault's effects are unknown."""
+        """Return the result for a fault that the guards cannot check because its effects are unknown."""
         denied = [denial(fault.kind if isinstance(error, Refused) else "platform", str(error))]
         later = [LaterAnswer(at, allowed=False, changed=(), denied=denied) for at in self._next_runs(entry)]
         return MonkeyAnswer(entry.name, entry.use, fault.kind, fault.target, denied, entry.selectors, later=later)
@@ -260,7 +260,7 @@ class Advice(Value):
     """When a target can next get a fault, or what must change first.
 
     ``at`` is the time of the next run in which the fault would be allowed. If ``at`` is None, ``changes``
-    lists the fixes in order.
+    lists the required fixes in order.
     """
 
     at: datetime | None

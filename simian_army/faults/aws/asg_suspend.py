@@ -63,11 +63,14 @@ class AsgSuspend(Value):
     def prepare(self, fault: Fault) -> Json | None:
         wanted = sorted(set(read_params(fault, self.params)["processes"]))
         if not wanted:
-            raise Refused(f"{fault.kind}: processes is empty; list at least one process")
+            raise Refused(f"{fault.kind}: `processes` is empty; list at least one process")
         before = _suspended(expect_free(self.port, fault))
         ours = [name for name in wanted if name not in before]
         if not ours:
-            raise Refused(f"{fault.target}: {', '.join(wanted)} already suspended, so the fault would have no effect")
+            raise Refused(
+                f"{fault.target}: the requested processes ({', '.join(wanted)}) are already suspended, "
+                "so the fault would have no effect"
+            )
         return {"processes": ours}
 
     def inject(self, fault: Fault, mark: Mark) -> None:

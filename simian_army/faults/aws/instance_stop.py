@@ -58,7 +58,7 @@ Start: TypeAlias = Callable[[Target], None]
 
 
 class _Revert(Struct):
-    """One attempt to revert a fault: the steps taken so far and, if it is part of a batch, the result."""
+    """One attempt to revert a fault: the steps taken so far and, if the attempt is part of a batch, its result."""
 
     fault: Fault
     mark: Mark
@@ -92,14 +92,14 @@ class InstanceStop(Value):
     params: ClassVar[Params] = {
         "accept": Param(
             list[str],
-            f"side effects to accept; by default none. Accept `{_CUSTOMER_KEY}` if both the agent and `scheduler_role` "
+            f"side effects to accept; none by default. Accept `{_CUSTOMER_KEY}` if both the agent and `scheduler_role` "
             "have `kms:CreateGrant` on the volumes' KMS keys",
             default=[],
             choices=RISKS,
         )
     }
     undo: ClassVar[Mapping[str, str]] = {
-        "state": "the instance's previous state; always running",
+        "state": "the instance's previous state, which is always `running`",
         "schedule": "true if the fault creates a one-time schedule, which the revert deletes; otherwise omitted",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
@@ -128,7 +128,7 @@ class InstanceStop(Value):
             raise Refused(f"{fault.target}: {reason}")
         for risk in RISKS:
             if risk not in accepted and (reason := self._risk(fault, obj, risk)):
-                raise Refused(f"{fault.target}: {reason}; to allow this, add {risk} to the accept parameter")
+                raise Refused(f"{fault.target}: {reason}; to allow this, add {risk} to the `accept` parameter")
         return {"state": "running", **({"schedule": True} if self.port.can_schedule_start() else {})}
 
     def warnings(self, fault: Fault) -> Iterator[str]:
@@ -176,10 +176,10 @@ class InstanceStop(Value):
         return [revert.result or failure or _under_way([*revert.steps, "still in progress"]) for revert in reverts]
 
     def _step_all(self, reverts: Sequence[_Revert], deadline: float) -> None:
-        """Do the next step of each revert.
+        """Take the next step of each revert.
 
         Raises:
-            Throttled: there were too many requests; some of the steps may be done.
+            Throttled: there were too many requests; some of the steps may have been completed.
             Forbidden, PlatformError: the instances cannot be read.
         """
         # Instances in an unexpected state are read in full, which includes the reason why a start failed.
@@ -244,13 +244,13 @@ class InstanceStop(Value):
         if risk == _INSTANCE_STORE:
             instance_type = str(obj.get("InstanceType"))
             erased = self.port.has_instance_store(fault.target, instance_type)
-            return f"stopping a {instance_type} instance erases its instance store" if erased else ""
+            return f"stopping this {instance_type} instance erases its instance store" if erased else ""
         if risk == _PUBLIC_ADDRESS:
             addresses = ", ".join(addresses_of_aws(obj))
             return f"its public address {addresses} is not an Elastic IP, so it would change" if addresses else ""
         keys = ", ".join(self.port.customer_keys(fault.target))
         why = "the instance cannot be restarted without kms:CreateGrant on that key"
-        return f"a volume is encrypted with the key {keys}: {why}" if keys else ""
+        return f"a volume is encrypted with the KMS key {keys}, and {why}" if keys else ""
 
     def _schedule_and_stop(self, fault: Fault, mark: Mark) -> None:
         if not _scheduled(fault):
@@ -268,7 +268,8 @@ class InstanceStop(Value):
     def _must_start(self, revert: _Revert, obj: Json) -> bool:
         """Return whether the revert's next step is to start the instance.
 
-        This includes a marked instance that is reported as running, because EC2 may not show the stop yet.
+        This can be True even if a marked instance is reported as running, because EC2 is eventually consistent and may
+        not show the stop yet.
         """
         if _STARTED in revert.steps or _state(obj) not in _SETTLED_STATES:
             return False
@@ -301,7 +302,8 @@ class InstanceStop(Value):
                 start(revert.fault.target)  # does nothing to a running instance
                 self._started.add(revert.mark.mac)
             except Refused as refusal:  # the instance is stopping, and the read was stale
-                return _under_way([*steps, f"listed as running, but AWS rejected the start request: {refusal}"])
+                rejected = f"the instance is listed as running, but AWS rejected the start request: {refusal}"
+                return _under_way([*steps, rejected])
         self._unschedule(revert)
         if self.port.has_mark(obj, revert.mark):
             self.port.unmark(revert.fault.target, revert.mark, obj)
@@ -341,7 +343,8 @@ def _refusal(obj: Json) -> str:
         return (
             f"its root device is {obj.get('RootDeviceType') or 'unknown'}, and only EBS-backed instances can be stopped"
         )
-    return node_refusal(obj)
+    node = node_refusal(obj)
+    return f"the instance is {node}" if node else ""
 
 
 def _start_failure(obj: Json) -> str:
@@ -353,7 +356,7 @@ def _start_failure(obj: Json) -> str:
     text = message if code in message else f"{code}: {message}"
     if code != "Client.InternalError":
         return text
-    return f"{text}; if a volume has a customer-managed KMS key, allow kms:CreateGrant on it"
+    return f"{text}; if a volume has a customer-managed KMS key, allow kms:CreateGrant on that key"
 
 
 def _state(obj: Json) -> str:

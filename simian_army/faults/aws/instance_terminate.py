@@ -35,7 +35,7 @@ class InstanceTerminate(MomentaryFault):
         if obj is None or state != "running":
             raise Refused(f"{fault.target}: the instance is {state}, not running")
         if reason := node_refusal(obj):
-            raise Refused(f"{fault.target}: {reason}")
+            raise Refused(f"{fault.target}: the instance is {reason}")
         if self.port.protected(fault.target):
             raise Refused(f"{fault.target}: termination protection is enabled (DisableApiTermination)")
         return None

@@ -50,12 +50,12 @@ class TaskStop(MomentaryFault):
         if "serviceStatus" not in facts:
             return "cannot read the task's service: check that ecs:DescribeServices is allowed"
         refusals = {
-            f"its service is {facts['serviceStatus']}, so it would not replace the task": facts["serviceStatus"]
+            f"its service is {facts['serviceStatus']}, so the task would not be replaced": facts["serviceStatus"]
             != "ACTIVE",
             "the service's last deployment failed, so the task would not be replaced: redeploy the service": (
                 facts["failedDeployment"]
             ),
-            f"its service is being deployed ({facts['deploying']}): wait for it to finish": facts["deploying"],
+            f"its service is being deployed ({facts['deploying']}): wait for the deployment to end": facts["deploying"],
             "stopping the service's only task would cause an outage: raise the desired count": facts["desired"] < 2,
         }
         return next((reason for reason, applies in refusals.items() if applies), "")
@@ -71,7 +71,7 @@ class TaskStop(MomentaryFault):
         """Warn if the task belongs to a daemon service, because no other task takes over its work."""
         if not fault.target.facts.get("daemon"):
             return ()
-        return ("this is a daemon task: its container instance runs without the daemon until ECS replaces it",)
+        return ("this is a daemon task: its container instance runs without the daemon until ECS replaces the task",)
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         with last_check("no task was stopped"):

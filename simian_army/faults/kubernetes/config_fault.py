@@ -43,7 +43,8 @@ class ConfigFault(KeyFault):
         "key": KEY,
         "change": replace(
             CHANGE,
-            meaning=f"{CHANGE.meaning}. With `dns`, every host name in the value becomes one that does not exist",
+            meaning=f"{CHANGE.meaning}. `dns` replaces host names with a nonexistent host: those in URLs and HOST:PORT "
+            "pairs, or all of them if the value is just a host or a list of hosts",
             choices=(*CHANGE.choices, "dns"),
         ),
         "value": VALUE,

@@ -26,7 +26,7 @@ _SENT_EXIT_CODES = frozenset({0, 137, 143, None})
 class ContainerKill(MomentaryFault):
     """Send SIGTERM to a container's main process. The kubelet restarts the container.
 
-    - Takes effect when the container restarts, within its grace period plus 15 s.
+    - Takes effect when the container restarts, within its grace period plus 15 s (75 s at most).
     - A process that ignores SIGTERM is not affected, and SIGKILL does not work from inside a container.
     - Denied unless the container has `/bin/sh`, `restartPolicy: Always` and its own process namespace.
     - Needs `platforms.kubernetes.exec: true`.
@@ -71,7 +71,9 @@ class ContainerKill(MomentaryFault):
         result = self.port.run(fault.target, container.name, SIGTERM_COMMAND, _TIME_LIMIT)
         if result.code not in _SENT_EXIT_CODES:
             command = " ".join(SIGTERM_COMMAND)
-            raise Refused(f"{fault.target}: {command} in {container.name}: {result.detail}, so no signal was sent")
+            raise Refused(
+                f"{fault.target}: no signal was sent, because `{command}` failed in {container.name}: {result.detail}"
+            )
 
     def observe(self, fault: Fault) -> Evidence:
         undo = fault.undo or {}

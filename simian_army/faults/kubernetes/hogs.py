@@ -51,7 +51,7 @@ class HogFault(KubernetesFault):
     )
     params = {"image": Param(str, "image with sh, dd and sleep", default="busybox:1.37")}
     undo = {
-        "struck": "the target named in the signature of the fault's mark",
+        "struck": "the target that the signature on the fault's mark covers",
         "bearers": "the pod that the fault creates, as kind/namespace/name; this pod carries the fault's mark",
     }
     permissions = allow("get,list,create,delete", "pods")
@@ -147,7 +147,7 @@ class MemoryHog(HogFault):
     def warnings(fault: Fault) -> Sequence[str]:
         """Warn about the effect on other pods on the node."""
         del fault
-        return ("pods on its node that use more memory than they requested may be evicted",)
+        return ("pods on the target's node may be evicted if they use more memory than they requested",)
 
     @staticmethod
     def hog(params: Json) -> Hog:

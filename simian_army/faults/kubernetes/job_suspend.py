@@ -51,14 +51,14 @@ class JobSuspend(FieldFault):
             raise Refused(f"{fault.target} is already suspended, so the revert would wrongly resume it")
         conditions = _conditions(job)
         if not _FINISHED.isdisjoint(conditions):
-            raise Refused(f"{fault.target} has ended ({', '.join(conditions)}): there is nothing to suspend")
+            raise Refused(f"{fault.target} has ended ({', '.join(conditions)}), so there is nothing to suspend")
         undo = {"suspend": value_at(job, _SUSPEND), "owners": owners_to_undo(job, _SUSPEND)}
         return self.try_change(fault, job, undo)
 
     def warnings(self, fault: Fault) -> Iterator[str]:
         """Yield the base class's warnings, and warn that the Job's unfinished work will restart."""
         yield from super().warnings(fault)
-        yield "its pods' unfinished work will restart when the Job is resumed"
+        yield "any work that the Job's pods have not finished will start over when the Job is resumed"
 
     def observe(self, fault: Fault) -> Evidence:
         changed, job = observe_field(self.port, fault, self.change(fault.undo or {}))

@@ -43,7 +43,7 @@ class NodeCordon(KubernetesFault):
 
     def unsuitable_because(self, fault: Fault) -> str:
         """Return why the node cannot be cordoned; empty if it can."""
-        return "cordoned already" if fault.target.facts.get("unschedulable") is True else ""
+        return "already cordoned" if fault.target.facts.get("unschedulable") is True else ""
 
     def blast_radius(self, fault: Fault) -> Selector | None:
         """Every pod on the node."""
@@ -75,5 +75,5 @@ class NodeCordon(KubernetesFault):
     def _read_uncordoned(self, fault: Fault) -> dict[str, Any]:
         node = read_target(self.port, fault)
         if is_cordoned(node):
-            raise Refused(f"{fault.target}: already cordoned, so reverting the fault would remove the existing cordon")
+            raise Refused(f"{fault.target} is already cordoned, so the revert would remove the existing cordon")
         return node

@@ -20,9 +20,10 @@ from simian_army.faults.kubernetes.node_cordon import NodeCordon
 class NodeDrain(NodeCordon):
     """Cordon a node and evict its pods. Their controllers create replacements on other nodes.
 
-    - Takes effect once the first pod has left the node, or if there is no pod to evict.
-    - Each pod is evicted once. The drain skips pods protected by a PodDisruptionBudget; DaemonSet, static, completed
-      and unowned pods; Simian Army's own pods; and pods created or changed since the guards ran.
+    - Takes effect once the first pod is terminating or gone, or if there is no pod to evict.
+    - Each eviction is tried once, so a pod stays if its PodDisruptionBudget allows no disruption at that moment.
+    - The drain skips DaemonSet, static, completed and unowned pods; Simian Army's own pods; and pods created or changed
+      since the guards ran.
     """
 
     port: KubernetesEvictPort

@@ -38,7 +38,7 @@ class NodeTaint(KubernetesFault):
     """Taint a node.
 
     - `NoExecute` ignores PodDisruptionBudgets and also evicts DaemonSet pods. It takes effect once all pods that do not
-      tolerate the taint have left, and is denied if one of them has no controller.
+      tolerate the taint are terminating or gone, and is denied if one of them has no controller.
     - The revert removes the taint only if it is unchanged.
     """
 
@@ -65,7 +65,10 @@ class NodeTaint(KubernetesFault):
     cluster_permissions = allow("list", "pods")
 
     def unavailable_for(self, fault: Fault) -> str:
-        """With `NoExecute`, the pods that do not tolerate the taint; otherwise nothing."""
+        """Return what counts as unavailable: the whole blast radius with `NoExecute`, and nothing otherwise.
+
+        The blast radius includes pods that tolerate the taint.
+        """
         return (
             NOBODY if fault.params.get("effect", "NoSchedule") in ("NoSchedule", "PreferNoSchedule") else BLAST_RADIUS
         )
@@ -75,7 +78,7 @@ class NodeTaint(KubernetesFault):
         return _pods_with_tolerations(fault.target.name)
 
     def affects_daemonset_pod(self, fault: Fault, other: Target) -> bool:
-        """Return whether a DaemonSet pod is evicted too: with `NoExecute`, unless it tolerates the taint forever."""
+        """Return True if the effect is `NoExecute` and the DaemonSet pod does not tolerate the taint indefinitely."""
         return (
             self.unavailable_for(fault) == BLAST_RADIUS
             and tolerated_seconds(_tolerations(other), self._taint(fault)) < FOREVER
@@ -88,7 +91,7 @@ class NodeTaint(KubernetesFault):
         without_controller = (pod for pod in fault.others if not pod.group and not pod.facts.get("mirror"))
         lost = next((pod for pod in without_controller if self.affects_daemonset_pod(fault, pod)), None)
         if lost is not None:
-            raise Refused(f"{fault.target}: NoExecute would remove {lost} permanently: the pod has no controller")
+            raise Refused(f"{fault.target}: NoExecute would remove {lost} permanently, because it has no controller")
         return {"taint": taint, "annotations": annotations_to_add(node)}
 
     def inject(self, fault: Fault, mark: Mark) -> None:
@@ -171,7 +174,8 @@ def _remove_taint(node: Json, undo: Json) -> UndoPatch:
     if index is None:
         return replace(
             release,
-            summary=f"the taint was removed or changed by another writer, and that edit was kept{release.summary}",
+            summary="the taint was removed or changed by another user or controller, "
+            f"so it was left as is{release.summary}",
         )
     path = "/spec/taints" if len(taints) == 1 else f"/spec/taints/{index}"
     unchanged = {"op": "test", "path": f"/spec/taints/{index}", "value": taints[index]}

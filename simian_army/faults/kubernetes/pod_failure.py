@@ -25,8 +25,8 @@ _IMAGE_ERRORS = ("ErrImage", "ImagePull", "InvalidImage", "RegistryUnavailable")
 class PodFailure(KubernetesFault):
     """Break a pod's containers by giving them an image that does not exist. The pod keeps its name and node.
 
-    - Takes effect once every container is waiting for its image or has restarted. Containers that ignore SIGTERM get
-      their grace period, up to 75 s.
+    - Takes effect once every changed container is waiting for its image or has restarted, within the pod's grace period
+      plus 15 s (75 s at most).
     - Denied unless the pod has `restartPolicy: Always`, because otherwise the containers would not restart.
     - The revert does not reset the containers' restart counts.
     """
@@ -103,7 +103,7 @@ class PodFailure(KubernetesFault):
         restarts = undo.get("restarts", {})
         running = [name for name, status in statuses.items() if not _was_stopped(status, restarts.get(name, 0))]
         if running:
-            detail = f"{', '.join(running)}: not stopped by the kubelet yet"
+            detail = f"the kubelet has not stopped {', '.join(running)} yet"
             return Evidence(holds=False, detail=detail, under_way=True)
         return Evidence(holds=True, detail="; ".join(_describe(name, status) for name, status in statuses.items()))
 
@@ -117,7 +117,7 @@ class PodFailure(KubernetesFault):
         if is_terminating(pod):
             raise Refused(f"{fault.target} is already being deleted")
         if _STATIC_POD in (value_at(pod, ("metadata", "annotations")) or {}):
-            raise Refused(f"{fault.target} is a static pod: only the file on its node can change it")
+            raise Refused(f"{fault.target} is a static pod, so it can be changed only through the file on its node")
         return pod
 
 

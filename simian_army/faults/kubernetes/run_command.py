@@ -73,5 +73,5 @@ class RunCommand(MomentaryFault):
     def observe(self, fault: Fault) -> Evidence:
         result = self._results.get(fault.target.id)
         if result is None:
-            return Evidence(holds=False, detail="only the process that ran the command knows its result")
+            return Evidence(holds=False, detail="the result is available only to the process that ran the command")
         return Evidence(result.code == 0, f"the command was run: {result.detail}")

@@ -30,9 +30,9 @@ _REPLICAS = ("spec", "replicas")
 class ScaleDown(FieldFault):
     """Scale a Deployment or StatefulSet down.
 
-    - Takes effect once the excess pods are gone; for a StatefulSet, once the first of them is gone.
-    - Denied if an autoscaler would scale the workload back up. Scaling to zero (`to: 0`) disables a
-      HorizontalPodAutoscaler, but not KEDA.
+    - Takes effect once the excess pods are terminating or gone; for a StatefulSet, once the first of them is.
+    - Denied if `to` is below a HorizontalPodAutoscaler's `minReplicas`. `to: 0` is allowed, because it disables the
+      autoscaler, except with KEDA. With any other value, the autoscaler may still scale the workload back up.
     - Denied for a StatefulSet that deletes volume claims on scale-down.
     """
 
@@ -79,7 +79,8 @@ class ScaleDown(FieldFault):
         new_replicas = wanted.of(replicas)
         if new_replicas >= replicas:
             raise Refused(
-                f"{fault.target} has {replicas} replicas and the fault would keep {new_replicas}: nothing to scale down"
+                f"{fault.target} has {replicas} replicas and the fault would keep {new_replicas}, "
+                "so there is nothing to scale down"
             )
         _expect_kept_claims(fault, workload)
         self._expect_no_autoscaler(fault, new_replicas)
@@ -150,10 +151,10 @@ class ScaleDown(FieldFault):
                 value_at(autoscaler, ("spec", "minReplicas")) or 1,
             )
             if new_replicas == 0 and _belongs_to_keda(autoscaler):
-                fix = "pause KEDA first, with the annotation autoscaling.keda.sh/paused on its ScaledObject"
+                fix = "pause KEDA first by adding the annotation autoscaling.keda.sh/paused to the ScaledObject"
                 raise Refused(f"{fault.target}: KEDA (HPA {name}) would scale up from 0 automatically; {fix}")
             if 0 < new_replicas < minimum:
-                problem = f"the fault keeps {new_replicas}, but HPA {name} would immediately scale back up to {minimum}"
+                problem = f"HPA {name} would immediately scale back up from {new_replicas} to {minimum} replicas"
                 raise Refused(
                     f"{fault.target}: {problem}; keep at least {minimum}, or scale to 0, which turns the HPA off"
                 )

@@ -33,7 +33,7 @@ ZONE_LABEL = "topology.kubernetes.io/zone"
 class ZoneOutage(KubernetesFault):
     """Cordon all nodes of one zone and evict their pods, as `node-drain` does. The target is any node of the zone.
 
-    - Takes effect once all nodes are cordoned and the first pod has left its node.
+    - Takes effect once all nodes are cordoned and the first pod, if there is any to evict, is terminating or gone.
     - Denied for a zone with more than `max_percent` of all nodes.
     - A zone is protected if it contains the agent's node, or a node with `simian-army/opt-out`.
     - A node that joins the zone later is not cordoned.
@@ -61,7 +61,7 @@ class ZoneOutage(KubernetesFault):
     undo = {
         **NodeDrain.undo,
         "zone": "the name of the zone",
-        "struck": "the target named in the signature of the fault's mark",
+        "struck": "the target that the signature on the fault's mark covers",
         "bearers": "the UIDs of all nodes that the fault cordons; each carries the fault's mark",
         "annotated": "for each autoscaler annotation, the positions in `bearers` of the nodes that already had it",
     }
@@ -72,8 +72,8 @@ class ZoneOutage(KubernetesFault):
     def unsuitable_because(self, fault: Fault) -> str:
         """Return why the node cannot be the target; empty if it can."""
         if not fault.target.labels.get(ZONE_LABEL):
-            return f"it has no zone: its label {ZONE_LABEL} is not set"
-        return "cordoned already" if fault.target.facts.get("unschedulable") is True else ""
+            return f"it has no zone, because its label {ZONE_LABEL} is not set"
+        return "already cordoned" if fault.target.facts.get("unschedulable") is True else ""
 
     def blast_radius(self, fault: Fault) -> Sequence[Selector] | None:
         """The other nodes of the zone, and every pod on any node in the zone.
@@ -93,13 +93,13 @@ class ZoneOutage(KubernetesFault):
         limit = read_params(fault, self.params)["max_percent"]
         zone = fault.target.labels.get(ZONE_LABEL)
         if not zone:
-            raise Refused(f"{fault.target} has no zone: its label {ZONE_LABEL} is not set")
+            raise Refused(f"{fault.target} has no zone, because its label {ZONE_LABEL} is not set")
         nodes = self._nodes_of_zone(zone)
         self._expect_small_zone(fault, zone, len(nodes), limit)
         if fault.target.id not in nodes or is_cordoned(nodes[fault.target.id]):
             raise Refused(f"{fault.target} is gone, has left the zone, or is already cordoned")
         for node in nodes.values():
-            expect_unmarked(f"node {node['metadata']['name']} of zone {zone}", node)
+            expect_unmarked(f"node {node['metadata']['name']} in zone {zone}", node)
         ours = sorted(uid for uid, node in nodes.items() if not is_cordoned(node))  # the others stay as they are
         annotations = zone_annotations([nodes[uid] for uid in ours])
         return {"unschedulable": False, "zone": zone, **annotations, **undo_of_marked_objects(fault.target, *ours)}

@@ -1,1 +1,1 @@
-"""Faults on connections through toxiproxy."""
+"""Faults that disrupt connections routed through toxiproxy."""

@@ -29,7 +29,7 @@ class ProxyLatency(Value):
     """Slow down, throttle or cut the connections through a toxiproxy proxy.
 
     - Also affects connections that are already open, but not the TCP handshake. The effect applies once in each
-      direction.
+      direction that `stream` selects.
     - Reverting a `timeout` closes all connections through the proxy, because their data was lost.
     - `reset` resets new connections. Connections that were already open end normally.
     - Denied for a disabled proxy.
@@ -144,11 +144,13 @@ def _gone(fault: Fault) -> Evidence:
 
 
 def _changes(fault: Fault, after: Json) -> list[str]:
-    """Describe changes that other clients made during the fault. The revert leaves them in place."""
+    """Describe the changes that other clients made to the proxy during the fault, which the revert does not undo."""
     before, now = set((fault.undo or {}).get("toxics", ())), set(_names(after))
-    changes = [f"added by another client and left in place: {', '.join(sorted(now - before))}"] if now - before else []
+    changes = []
+    if now - before:
+        changes.append(f"toxics added by another client and left in place: {', '.join(sorted(now - before))}")
     if before - now:
-        changes.append(f"removed by another client: {', '.join(sorted(before - now))}")
+        changes.append(f"toxics removed by another client: {', '.join(sorted(before - now))}")
     if not after["enabled"]:
-        changes.append("disabled by another client and left disabled")
+        changes.append("the proxy was disabled by another client and left disabled")
     return changes

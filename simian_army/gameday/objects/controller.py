@@ -56,8 +56,8 @@ class Controller(Struct):
 
     - ``_queue``: the objects from the last listing that have not been processed yet.
     - ``_counts``: the number of objects in each namespace.
-    - ``_unended``: the ID of each namespace's latest game day, kept until that day is known to have ended. No earlier
-      game day can still be open.
+    - ``_unended``: the ID of each namespace's latest game day, kept until that game day is known to have ended. No
+      earlier game day can still be open.
     - ``_answers``: the response to each object's command, by UID, kept until it has been written to the status.
     - ``_troubles``, ``_earlier_troubles``: the problems logged since the last listing, and those logged before it.
       They ensure that each problem is logged only once.
@@ -100,7 +100,10 @@ class Controller(Struct):
             day.stop.set()
 
     def finish(self) -> None:
-        """Wait briefly for the game days to end, and write their status. The next leader cleans up the rest."""
+        """Stop the game days, wait briefly for them to end, and write their statuses.
+
+        The next leader cleans up any game day that has not ended by then.
+        """
         self.stop_days()
         wait([day.ended for day in list(self.days.running.values())], LAST_WORDS)
         if self._turn.acquire(timeout=1.0):
@@ -215,7 +218,7 @@ class Controller(Struct):
         return (obj.spec.get("fleet") or obj.status.get("fleet") or self.context.fleet) == self.context.fleet
 
     def _look_at(self, obj: GameDayObject, *, may_start: bool = True) -> None:
-        """Update the status of an object whose current generation has no running game day, and start one if due."""
+        """Update an object's status and start any due game day, unless one is running for its current generation."""
         running, last = self.days.running.get(obj.namespace), self.days.starts.latest(obj)
         if running and (running.obj.uid, running.obj.generation) == (obj.uid, obj.generation):
             return
@@ -257,7 +260,7 @@ class Controller(Struct):
         return known
 
     def _past(self, last: Start | None, known: Known) -> Status:
-        """Return the status of the object's last game day, or of its last refused start."""
+        """Return the status of the object's last game day, or the refusal if its last start was refused."""
         if last is None:
             return Status()
         if not last.day:
@@ -280,7 +283,7 @@ class Controller(Struct):
         """Fill in the remaining status fields, and write the status if it has changed or ``always`` is set."""
         order = status.order or before.order
         if _is_new_order(obj, before) and not status.order:
-            usual = "Done: no game day runs while the stop command is set." if is_held_back(obj) else NOT_NOW
+            usual = "Done: no game day will run while the `stop` command is set." if is_held_back(obj) else NOT_NOW
             order = self._unwritten_answer(obj) or OrderStatus(obj.order, usual)
         is_dry_run = status.dry_run if status.steps else self.context.dry_run
         status = replace(status, observed_generation=obj.generation, fleet=self.context.fleet, dry_run=is_dry_run)

@@ -41,7 +41,10 @@ ASK_THE_FLEET = "The agent could not start the game day. The fleet's administrat
 
 
 class DueDay(Value):
-    """A game day that is due to start at step ``first``. If ``is_attended``, a halt pauses it instead of ending it."""
+    """A game day that is due to start at step ``first``.
+
+    If ``is_attended`` is True, a halt pauses the game day instead of ending it.
+    """
 
     occasion: str
     first: int
@@ -52,7 +55,7 @@ class ObjectDayLeader(Protocol):
     """Runs game days with this agent's engine."""
 
     def lead(self, plan: GameDayPlan, day: RunningDay, spec: Spec, due: DueDay) -> None:
-        """Run a game day to completion, and store its id in ``day``."""
+        """Run a game day to completion, and store its ID in ``day``."""
         ...
 
     def give_up(self, day: str) -> None:
@@ -61,7 +64,10 @@ class ObjectDayLeader(Protocol):
 
 
 class RunningDay(Struct):
-    """A game day running for a GameDay object. ``id`` is empty until the day starts. Timestamps are monotonic."""
+    """A game day that is running for a GameDay object.
+
+    ``id`` is empty until the game day starts. Timestamps come from the monotonic clock.
+    """
 
     obj: GameDayObject
     since: float
@@ -71,12 +77,15 @@ class RunningDay(Struct):
     ended: Future[None] = field(default_factory=Future)
 
     def begin(self, day: str) -> None:
-        """Store the game day's id."""
+        """Store the game day's ID."""
         self.id = day
 
 
 class Days(Struct):
-    """This agent's game days by namespace: those that are ``running``, and ``abandoned`` ones that are being ended."""
+    """This agent's game days, keyed by namespace.
+
+    ``running`` holds those in progress. ``abandoned`` holds the background tasks that end abandoned game days.
+    """
 
     leader: ObjectDayLeader
     monkeys: Monkeys
@@ -90,7 +99,7 @@ class Days(Struct):
     def start(self, obj: GameDayObject, spec: Spec, due: DueDay, now: float) -> None:
         """Start a game day in the background.
 
-        The ledger records the start, or why it was refused. ``now`` is monotonic.
+        The start, or the reason it was refused, is recorded in the ledger. ``now`` is a monotonic clock reading.
         """
         key = key_of(obj, due.occasion)
         plan = GameDayPlan(f"{obj.namespace}/{obj.name}", str(obj), sha256(key.encode()).hexdigest(), spec.steps, key)
@@ -105,7 +114,7 @@ class Days(Struct):
         day.stop.set()
 
     def end_abandoned(self, namespace: str, day: str) -> None:
-        """Revert and end a game day that an earlier leader left unfinished.
+        """End a game day that an earlier leader left unfinished, and revert its faults.
 
         The game day is not resumed, because it may be unattended.
         """

@@ -54,18 +54,18 @@ STATES: Mapping[str, str] = {
     "bad": "the workload did not recover in time",
     BROKEN: "the steady state was broken",
     STUCK: "a fault could not be reverted: contact the fleet's administrators",
-    INJECTED: "the fault was allowed, although it was expected to be denied",
+    INJECTED: "the step expected the fault to be denied, but it was allowed",
     CUT_SHORT: f"a fault ended early, for example after a halt, revert or opt-out; {SEE_REPORT}",
     "no effect": "a fault had no effect, so nothing was tested",
     "unknown": f"it is unknown whether the fault was injected, or whether the steady state held; {SEE_REPORT}",
     NOT_STARTED: f"the step could not start, for example because its target was deleted; {SEE_REPORT}",
     STOPPED: "it was stopped",
-    "given up": "the agent that ran the game day has stopped",
+    "given up": "the agent that was running the game day has stopped",
     REFUSED: "the steady state did not hold beforehand, so nothing was injected",
     SKIPPED: "it was skipped",
     HALTED: "it was interrupted by a halt",
     ONLY_DRY: "its monkeys are in dry-run mode, so nothing was changed",
-    UNANSWERED: "the game day was not continued in time",
+    UNANSWERED: "the game day timed out while waiting for a command to continue",
 }
 
 

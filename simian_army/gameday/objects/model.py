@@ -45,7 +45,7 @@ class StepStatus(Struct, frozen=True, omit_defaults=True):
 
 
 class OrderStatus(Struct, frozen=True):
-    """The command in a GameDay object's annotation, and the agent's response to it."""
+    """The command in a GameDay object's annotation, and the agent's response to that command."""
 
     given: str
     answer: str
@@ -56,12 +56,12 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
 
     observed_generation: Annotated[int, Meta(description="The generation that this status describes.")] = -1
     fleet: Annotated[str, Meta(description="The fleet that manages this object.")] = ""
-    phase: Annotated[Phase | None, Meta(description="The phase. Waiting means that a command is needed.")] = None
+    phase: Annotated[Phase | None, Meta(description="The current phase. `Waiting` means a command is needed.")] = None
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""
     dry_run: Annotated[bool, Meta(description="Whether this is a dry run, which changes nothing.")] = False
-    result: Annotated[str, Meta(description="passed, failed, inconclusive or not tested.")] = ""
+    result: Annotated[str, Meta(description="The result: passed, failed, inconclusive or not tested.")] = ""
     day: Annotated[str, Meta(description="The ledger ID of this object's latest game day.")] = ""
-    step: Annotated[str, Meta(description="The latest step and the total number of steps.")] = ""
+    step: Annotated[str, Meta(description="The latest step number and the total number of steps.")] = ""
     steps: Annotated[tuple[StepStatus, ...], Meta(description="The state of each step.")] = ()
     start_time: Annotated[str, Meta(description="When the game day started.")] = ""
     completion_time: Annotated[str, Meta(description="When the game day ended.")] = ""

@@ -1,7 +1,8 @@
 """Commands given through an annotation on a GameDay object, such as ``skip/day-abc.57``.
 
-Each command names the state that it applies to, so it takes effect only once, even if the annotation stays in place or
-a GitOps tool writes it again. Commands never change the spec, which is managed in Git.
+Each command includes a token that identifies the state it applies to. A command therefore takes effect only once, even
+if the annotation stays in place or a GitOps tool writes it again. Commands never change the spec, which is managed in
+Git.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from simian_army.platforms.kubernetes.game_days import ORDER, GameDayObject
 START, FROM = "start", "from-"
 """The commands that start a game day: at the step named in the spec, or at another one, as in ``from-2``."""
 
-NOT_NOW = "Ignored: this command does not apply now. See status.commands for the available commands."
+NOT_NOW = "Ignored: this command does not apply now. See `status.commands` for the available commands."
 
 
 class StartOrder(Value):
@@ -46,7 +47,7 @@ class StartOrder(Value):
     def commands(self, obj: GameDayObject, unfinished: int) -> dict[str, str]:
         """Return the kubectl commands that start a game day.
 
-        One command starts at the spec's first step. If ``unfinished`` is not 0, a second one starts at that step.
+        One command starts at the spec's first step. If ``unfinished`` is not 0, a second starts at step ``unfinished``.
         """
         words = [START, *([f"{FROM}{unfinished}"] if unfinished else [])]
         return {word: _command(obj, f"{word}/{self.token}") for word in words}
@@ -78,7 +79,7 @@ def follow_order(obj: GameDayObject, day: str, log: GameDayLog, locks: DayLocks)
 
 
 def is_held_back(obj: GameDayObject) -> bool:
-    """Return True if the annotation is a bare ``stop``, which needs no token and blocks all starts while it is set."""
+    """Return True if the annotation is a bare ``stop``, which needs no token and blocks all starts until removed."""
     return obj.order == STOP
 
 

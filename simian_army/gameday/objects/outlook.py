@@ -23,7 +23,7 @@ APPLIED = "applied"
 LATE = timedelta(minutes=2)
 """A scheduled run is skipped if it cannot start within this time."""
 
-BY_ORDER = "Use the start command in status.commands to run the game day"
+BY_ORDER = "Use the `start` command in `status.commands` to run the game day"
 
 
 class Known(Struct):
@@ -31,7 +31,7 @@ class Known(Struct):
 
     - ``spec``: the parsed spec. ``problem``: the reason that the object is invalid, if any.
     - ``next_time``: the next scheduled time. ``missed``: the latest scheduled time skipped since the last start.
-    - ``settled``: the inputs for which the status was last found to be up to date.
+    - ``settled``: the inputs from which the status was last computed. It is recomputed only when they change.
     """
 
     generation: int
@@ -59,8 +59,8 @@ class Outlook(Value):
 def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Status, now: datetime) -> Outlook:
     """Return the object's next action.
 
-    ``last`` is this generation's latest start in the ledger, and ``past`` is its result. The object's own status can
-    prevent a start, for example after the ledger was lost, but never causes one.
+    ``last`` is this generation's latest start in the ledger, and ``past`` is the result of that start. The status
+    stored in the object can prevent a start, for example after the ledger has been lost, but it never causes one.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:
@@ -70,7 +70,7 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
         is_over = past.result and "schedule" not in obj.spec
         return Outlook(past if is_over else Status(phase="Invalid", message=known.problem, result=NOT_TESTED))
     if is_held_back(obj):
-        how = f"No game day starts while the stop command is set. Remove the command with `{release_command(obj)}`."
+        how = f"No game day can start while the `stop` command is set. Clear it with `{release_command(obj)}`."
         return Outlook(replace(past, phase="Suspended", message=f"{past.message} {how}".strip()))
     order = StartOrder.after(obj, last.occasion if last else before.day)
     if first := order.first_step(obj, spec.first, len(spec.steps)):
@@ -81,7 +81,7 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
 
 
 def _by_itself(spec: Spec, known: Known, past: Status, before: Status, now: datetime) -> tuple[Status, DueDay | None]:
-    """Return the object's status and any due game day, when the annotation has no start command."""
+    """Return the object's status and any game day that is due, for an object that has no start command."""
     at = known.next_time
     if spec.suspend:
         return past if past.result else Status(phase="Suspended", message=f"{BY_ORDER}."), None

@@ -21,9 +21,9 @@ HOUR = timedelta(hours=1)
 
 
 class Start(Value):
-    """One attempt to start a GameDay object, recorded in ledger row ``seq``.
+    """One attempt to start a game day for a GameDay object, recorded in ledger row ``seq``.
 
-    ``day`` is the id of the game day that started. If none started, ``refusal`` is the reason that tenants see.
+    ``day`` is the ID of the game day that started. If none started, ``refusal`` is the reason shown to tenants.
     """
 
     seq: int
@@ -37,7 +37,10 @@ class Start(Value):
 
 
 def key_of(obj: GameDayObject, occasion: str) -> str:
-    """Return a start's ledger key. ``occasion``, such as a time or a command's token, is unique within a generation."""
+    """Return the ledger key for one start of a game day.
+
+    ``occasion``, such as a time or a command's token, is unique within one generation of the object.
+    """
     return f"{PREFIX}{obj.namespace}/{obj.uid}/{obj.generation}/{occasion}"
 
 

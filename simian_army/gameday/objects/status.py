@@ -37,7 +37,7 @@ NOT_TESTED = "not tested"
 DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
     "its object was deleted",
     "its spec was changed",
-    "the stop command is set on its object",
+    "the `stop` command is set on its object",
     "it exceeded game_day_objects.longest",
     "its object cannot be read",
     "its status names another fleet",
@@ -96,7 +96,7 @@ def unfinished_step(status: Status) -> int:
 
 
 def with_conditions(status: Status, before: Status, spec: Json, now: datetime) -> Status:
-    """Return the status with its conditions. A condition that is unchanged from ``before`` keeps its transition time.
+    """Return the status with its conditions set. A condition unchanged since ``before`` keeps its transition time.
 
     ``Reconciling`` and ``Stalled`` follow the kstatus convention, which Flux uses, and are present only while true.
     Like a CronJob, a scheduled or suspended object never blocks a GitOps sync, unless the object is invalid.
@@ -156,10 +156,10 @@ def _progress(day: GameDayProgress, steps: tuple[StepStatus, ...]) -> tuple[Phas
     if wait and wait.what == FOR_PERSON:
         return (
             "Waiting",
-            f"Step {coming} is waiting until {timestamp(wait.until)} for the go-on command (see status.commands).",
+            f"Step {coming} is waiting until {timestamp(wait.until)} for the `go-on` command (see `status.commands`).",
         )
     if wait:
-        return "Waiting", f"Faults are halted. When the halt ends, step {coming} will wait for the go-on command."
+        return "Waiting", f"Faults are halted. When the halt ends, step {coming} will wait for the `go-on` command."
     if day.current and day.step(day.current).is_running:
         return "Running", f"Step {day.current} is running. {steps[day.current - 1].message}"
     return "Running", f"Step {coming} is next." if coming else "The last step has finished."

@@ -1,1 +1,1 @@
-"""Accumulate regressions across releases, so that many small ones fail a comparison, just as a large one would."""
+"""Add up regressions across releases, so that many small ones cause a comparison to fail, as one large one would."""

@@ -89,7 +89,7 @@ class HistoryStore(Protocol):
 class Chain(Value):
     """The comparisons that lead from ``baseline`` to a release, in order.
 
-    ``is_good``: the baseline was marked as good. ``gap`` explains why the chain ends early, if it does.
+    ``is_good`` is True if the baseline was marked as good. ``gap`` explains why the chain is incomplete, if it is.
     """
 
     baseline: str

@@ -56,7 +56,10 @@ class LedgerHistory(Value):
         self.ledger.append(self.event_factory.create(Phase.COMPARED, payload=data))
 
     def _events(self, *, is_good: bool) -> Iterator[AuditEvent]:
-        """Yield the events that mark a release as good if ``is_good``, or else those with results, newest first."""
+        """Yield this comparison's events, newest first.
+
+        If ``is_good`` is True, yield the events that mark a release as good. Otherwise, yield those with results.
+        """
         pattern = ComparisonData.pattern(json.dumps(self.name), is_good=is_good)
         for event in self.ledger.read({"phase": Phase.COMPARED}, json=pattern, newest_first=True):
             data = ComparisonData.of(event)

@@ -17,14 +17,14 @@ ROLES = frozenset(
 )
 """Words that name a role rather than a release. Names that differ by such a word are reused for every release."""
 
-AGAIN = "this replaces the earlier comparison with the same names; if this is another release, add --release NAME"
+AGAIN = "this replaces the earlier comparison of these releases; if this is a different release, add --release NAME"
 
 _WORD = re.compile(r"[a-z]+|[0-9]+")
 _NUMBERED = re.compile(r"release-([0-9]{1,9})")
 
 
 class Naming(Value):
-    """The release names given by the caller: the new one, the old one, and the one marked good.
+    """The release names given by the caller: the new release, the old release, and the one marked as good.
 
     Raises:
         UsageError: one of the names is invalid.
@@ -52,8 +52,8 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     """Return the names under which the new and old releases are stored in the history.
 
     ``groups`` are the values that select each release's metrics. They are used as the release names, unless one is a
-    role such as ``canary`` or the caller named the new release. In either case, the old release is the one that was
-    left running after the last comparison, and an unnamed new release is numbered.
+    role such as ``canary`` or the caller named the new release. In those two cases, the old release defaults to the one
+    that was left running after the last comparison, and a new release without a name is given a number.
 
     ``is_repeated`` is True if the samples come from the same release as in the last comparison.
     """
@@ -76,7 +76,7 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
         return Names(new, last.new, notes)
     rolled_back = (
         f"{last.new} did not pass, so it is assumed to have been rolled back; "
-        "if it is still the old release, name it with --previous"
+        "if it stayed in service and is now the old release, name it with --previous"
     )
     return Names(new, last.old, (*notes, release_text(rolled_back)))
 
@@ -102,7 +102,7 @@ def has_role(groups: tuple[str, str]) -> bool:
 
 
 def _in_full(name: str, known: Sequence[str]) -> str:
-    """Expand a shortened name, such as a commit's first digits. Any other name is returned unchanged."""
+    """Expand a shortened name, such as an abbreviated commit hash. Any other name is returned unchanged."""
     return name if name in known else next((each for each in reversed(known) if release_text(each) == name), name)
 
 
@@ -126,4 +126,7 @@ def _why_numbered(group: str, name: str, last: Entry | None, *, is_repeated: boo
     if last and last.new == name:
         why = "used some of the same samples" if is_repeated else "did not pass"
         again = f", replacing the last comparison, which {why}"
-    return f"{group} does not identify a release, so it is stored as {name}{again}; to name it, use --release NAME"
+    return (
+        f"{group} does not identify a release, so the release is stored as {name}{again}; "
+        "to choose a name, use --release NAME"
+    )

@@ -46,7 +46,9 @@ class Point(Value):
 
 
 class Loss(Value):
-    """A metric's cumulative change from the baseline to the new release. Status and numbers are as in ``MetricResult``.
+    """A metric's cumulative change from the baseline to the new release.
+
+    The status and the numeric fields have the same meaning as in ``MetricResult``.
 
     - ``since``: the release that the change is measured from. This is the baseline, or a later release if the metric is
       new or has a gap in its data.
@@ -112,8 +114,8 @@ def add_up(
 ) -> Totals:
     """Combine a judgement with the history of earlier releases. ``releases`` names the new and the old release.
 
-    A metric whose total clearly exceeds its threshold fails, by the same ``rules`` as in a single comparison.
-    The history can only make the verdict worse, never better.
+    A metric fails if its cumulative regression clearly exceeds its threshold, under the same ``rules`` as in a single
+    comparison. The history can only make the verdict worse, never better.
     """
     pairs = list(zip(metrics, judgement.metrics, strict=True))
     changes = {metric.name: change for metric, result in pairs if (change := _change(metric, result))}
@@ -164,7 +166,8 @@ def _notes(chain: Chain, losses: Sequence[Loss]) -> Iterator[str]:
         yield f"{release_text(chain.gap)}: regressions are measured from {baseline}"
     partial = [loss.name for loss in losses if loss.since != chain.baseline]
     if partial and len(chain.entries) > 1:
-        yield f"new or incomplete metrics cannot be traced back to {baseline}: {join_first(partial, 3)}"
+        listed = join_first(partial, 3)
+        yield f"these metrics are new or have gaps, so they cannot be compared with {baseline}: {listed}"
 
 
 def _rank(metric: Metric, loss: Loss) -> tuple[bool, int, float]:
@@ -179,7 +182,10 @@ def _caution(metrics: int) -> float:
 
 
 def _known(metric: Metric, chain: Chain) -> Sequence[Entry]:
-    """Return the chain's latest consecutive comparisons that include this metric with the same kind of threshold."""
+    """Return the latest unbroken sequence of comparisons in the chain that include this metric.
+
+    A comparison counts only if it used the same kind of threshold for the metric.
+    """
 
     def has_it(entry: Entry) -> bool:
         return metric.name in entry.changes and entry.changes[metric.name].kind == _kind(metric)
@@ -257,7 +263,7 @@ def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_To
 
 
 def _counted(result: MetricResult, total: _Total) -> MetricResult:
-    """Return the result of a metric, using its cumulative loss instead if that is worse."""
+    """Return a metric's result, based on its cumulative loss if that is worse than the current comparison."""
     loss = total.loss
     if loss.status != "harmed" or (result.status == "harmed" and (result.is_fatal or not total.is_fatal)):
         return result

@@ -29,7 +29,7 @@ def parse_times(value: object) -> float:
 
 
 class Allowance(Value):
-    """An allowed increase, or a decrease if negative. If ``percent`` is False, it is in the metric's own unit."""
+    """An allowed increase, or a decrease if negative. The amount is in the metric's unit unless ``percent`` is True."""
 
     number: float = 10.0
     percent: bool = True

@@ -1,4 +1,4 @@
-"""Parse the cells of an exported table: times, and numbers with units and decimal commas."""
+"""Parse the cells of an exported table: timestamps, and numbers that may have units or decimal commas."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def parse_time(text: str) -> float:
     try:
         moment = datetime.fromisoformat(iso)
     except ValueError:
-        raise ValueError(f"{quoted(text)} is not a time: use 2026-05-04T10:00:00Z or Unix time") from None
+        raise ValueError(f"{quoted(text)} is not a valid time: use 2026-05-04T10:00:00Z or Unix time") from None
     return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp()
 
 
@@ -99,7 +99,10 @@ def parse_quantity(text: str, name: str, decimal_mark: str) -> tuple[float, Unit
 
 
 def decimal_marks(cells: Iterable[str]) -> set[str]:
-    """Return the decimal separators that the cells clearly use: ``0,25`` shows a comma, but ``1,234`` is ambiguous."""
+    """Return the decimal separators that the cells clearly use.
+
+    For example, ``0,25`` must have a decimal comma, whereas ``1,234`` is ambiguous.
+    """
     matches = (_QUANTITY.fullmatch(typed(cell)) for cell in cells)
     return {_decimal_mark(match[1]) for match in matches if match and match[2] in UNITS} - {""}
 

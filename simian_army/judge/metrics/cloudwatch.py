@@ -32,10 +32,10 @@ DELAY = 120.0
 
 
 class CloudWatchMetrics(Value):
-    """A ``MetricSource`` that reads CloudWatch metrics, and averages each over the group members that have data.
+    """A ``MetricSource`` that reads CloudWatch metrics and averages each one over the group members that have data.
 
-    Each metric has a dimension with ``$members``, which is replaced by a member's name. ``regions`` limits the regions
-    to read from.
+    Each metric has a dimension that contains ``$members``, which is replaced by a member's name. ``regions`` limits the
+    regions to read from.
     """
 
     lists: AwsLists
@@ -90,7 +90,7 @@ def metric_named(name: str, dimensions: Mapping[str, str], statistic: str) -> Me
     """
     namespace, _, own = name.rpartition("/")
     if not namespace or not own:
-        raise UsageError(f"{quoted(name)} is not a metric: use NAMESPACE/NAME, such as AWS/EC2/CPUUtilization")
+        raise UsageError(f"{quoted(name)} is not a valid metric: use NAMESPACE/NAME, such as AWS/EC2/CPUUtilization")
     return Metric(namespace, own, dimensions, statistic)
 
 
@@ -117,7 +117,7 @@ def _read(client: RegionClient, metrics: Sequence[Metric], buckets: Buckets) -> 
 
 
 def _results(client: RegionClient, queries: Sequence[object], buckets: Buckets) -> Iterator[dict[str, Any]]:
-    """Yield the results from all pages. ``RegionClient.each`` would request only 100 values per page."""
+    """Yield the results from all pages. Avoids ``RegionClient.each``, which requests only 100 values per page."""
     start, end = (datetime.fromtimestamp(time, UTC) for time in (buckets.start, buckets.end))
     page, tokens = dict[str, str](), set[str]()
     while True:
@@ -183,7 +183,7 @@ def from_cloudwatch(metrics: Sequence[str], statistic: str, releases: Releases, 
 def _dimensions(text: str) -> dict[str, str]:
     found = [pair.partition("=") for pair in text.split(",")]
     if not all(name.strip() and value.strip() for name, _, value in found):
-        raise UsageError(f"{quoted(text)} is not a list of dimensions: use NAME=VALUE,NAME=VALUE")
+        raise UsageError(f"{quoted(text)} is not a valid list of dimensions: use NAME=VALUE,NAME=VALUE")
     return {name.strip(): value.strip() for name, _, value in found}
 
 

@@ -1,4 +1,7 @@
-"""Reject raw counters. They grow with uptime, and a restart resets them to 0, which would look like less harm."""
+"""Reject metrics that are raw counters.
+
+A counter grows with uptime and resets to 0 on a restart, so a member that restarted would look healthier than the rest.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,7 @@ def refuse_counter(
 ) -> None:
     """Raise an error if a metric is a raw counter. A steadily rising gauge, such as memory, may be mistaken for one.
 
-    ``find_counter`` queries the server for the counter behind the metric, which settles ambiguous cases.
+    ``find_counter`` settles ambiguous cases by querying the server for the counter behind the metric.
 
     Raises:
         UsageError: the metric looks like a counter for both the affected and the unaffected members.
@@ -51,7 +54,7 @@ def refuse_counter(
     if not all(_rises(values) >= FEWEST for values in groups):
         return
     if all(_rises(values) >= ENOUGH and _is_whole(values) for values in groups):
-        fix = "compare its rate(); if it is a gauge such as memory, divide it by 1e6 to bypass this check"
+        fix = "compare its rate() instead, or, if it is a gauge such as memory, divide it by 1e6 to bypass this check"
         raise UsageError(f"{name} looks like a counter, which grows with uptime: {fix}")
     if counter := find_counter():
         fix = f"compare rate({counter}{{...}}[1m])"
@@ -59,7 +62,7 @@ def refuse_counter(
 
 
 def _rises(series: Iterable[float | None]) -> int:
-    """Return the number of changes if a series only rises or resets, and otherwise 0."""
+    """Return how many times a series changes if it behaves like a counter (it only rises or resets); otherwise 0."""
     values = [value for value in series if value is not None]
     steps = [(before, after) for before, after in pairwise(values) if before != after]
     rising = sum(after > before for before, after in steps)

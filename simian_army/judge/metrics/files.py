@@ -18,13 +18,13 @@ from simian_army.judge.metrics.table import Sample, Table, read_table
 
 MOST_BUCKETS = 100_000
 LISTED = 5
-SHIFTED = "the files cover different periods, so common factors such as load do not cancel out"
+SHIFTED = "the files cover different periods, so differences in conditions such as load may skew the result"
 
 
 class FileSeries(Value):
     """The metrics from two files, resampled into the same time buckets.
 
-    ``buckets`` are the times of the affected series. ``notes`` explain how the files were interpreted.
+    ``buckets`` are the time buckets of the ``affected`` series. ``notes`` explain how the files were interpreted.
     """
 
     affected: Mapping[str, list[float | None]]
@@ -65,9 +65,9 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     )
     notes = [*_file_notes(affected, tables[0]), *_file_notes(unaffected, tables[1])]
     if is_request_log:
-        notes.append(f"rows are irregular and less than a second apart, so they are averaged every {length:g} s")
+        notes.append(f"rows are unevenly spaced and under 1 s apart, so they are averaged over {length:g} s intervals")
     if with_units := [f"{name} in {unit.name}" for name, unit in units.items() if unit != PLAIN]:
-        notes.append(f"units for the results and for amounts in --allow: {_listed(with_units)}")
+        notes.append(f"the results and --allow amounts use these units: {_listed(with_units)}")
     return FileSeries(new, old, Buckets(starts[0], length, count), [*notes, SHIFTED] if shifted else notes)
 
 
@@ -92,7 +92,8 @@ def _common_unit(name: str, samples: Sequence[Sample]) -> Unit:
         if unit.base != smallest.base:
             this, other = (f"{each.value:g} {each.unit.name}".strip() for each in (sample, examples[smallest]))
             found = f"{quoted(this)} cannot be compared with {quoted(other)} ({examples[smallest].place})"
-            raise UsageError(f"{sample.place}: {found}: export all values of {printable(name)} with units, or none")
+            fix = f"export the values of {printable(name)} either all with units or all without"
+            raise UsageError(f"{sample.place}: {found}; {fix}")
     return smallest if smallest.base else PLAIN
 
 
@@ -106,7 +107,7 @@ def _file_notes(file: Path, table: Table) -> Iterator[str]:
     counts = (Counter(sample.time for sample in _with_values(samples)) for samples in table.metrics.values())
     most = max((rows for count in counts for rows in count.values()), default=0)
     if most > 1:
-        yield f"{file}: up to {most} rows share a timestamp; their mean is compared"
+        yield f"{file}: up to {most} rows share a timestamp, so their mean is used"
 
 
 def _with_values(samples: Sequence[Sample]) -> list[Sample]:
@@ -120,7 +121,7 @@ def _distance(times: Sequence[float]) -> float:
 
 
 def _is_request_log(times: Sequence[float]) -> bool:
-    """Return True if the rows are irregular and under a second apart, as in a log with one row per request."""
+    """Return True if the rows are irregularly spaced and usually under a second apart, as in a request log."""
     usual = _distance(times)
     regular = sum(math.isclose(after - before, usual, rel_tol=0.1) for before, after in pairwise(times))
     return usual < 1 and regular < 0.8 * (len(times) - 1)

@@ -22,7 +22,10 @@ _SUFFIXES = ("", "-0", "-x2kqp", "-7c9d5b6f48-x2kqp")
 
 
 class Members(Value):
-    """A group's member names and their scope, such as a namespace. If ``are_patterns``, ``*`` is a wildcard."""
+    """The names of a group's members, and their scope, such as a namespace.
+
+    If ``are_patterns`` is True, ``*`` in a name is a wildcard.
+    """
 
     names: tuple[str, ...]
     scope: str = ""
@@ -33,7 +36,7 @@ def parse_members(text: str) -> Query:
     """Parse a query that contains ``$members``, and optionally ``$namespace``.
 
     Raises:
-        ValueError: ``$members`` is missing, or is in a position where a name could alter the query.
+        ValueError: ``$members`` is missing, or is in a position where a member's name could alter the query's meaning.
     """
     example = 'add a matcher such as {pod=~"$members"}'
     if MEMBERS not in text:

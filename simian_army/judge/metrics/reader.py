@@ -65,7 +65,7 @@ class SampleReader(Struct):
     problem: str = ""
 
     def read_last(self, names: Sequence[str], groups: Sequence[Members], now: float, count: int) -> list[Sample]:
-        """Return the last ``count`` samples, and remember their series for all later comparisons.
+        """Return the last ``count`` samples, and remember which series they contain for all later comparisons.
 
         Raises:
             SimianError: the samples cannot be read, or their series cannot be compared.

@@ -32,10 +32,13 @@ Releases: TypeAlias = tuple[str, str]
 class Measured(Value):
     """The measurements of two releases: one series per metric and release, aligned to the same time buckets.
 
-    None means no data, and NaN means an unreadable value. ``notes`` are caveats for the reader, such as why data is
-    missing. A query may return several series, each of which is a metric; ``queries`` maps these metrics to their
-    query's name. ``find_counter`` returns the raw counter that a query reads, if the server knows of one. ``in_promql``
-    is true if the queries are PromQL and can be edited. ``buckets`` are the sample times.
+    In a series, None means no data, and NaN means an unreadable value.
+
+    - ``notes``: caveats for the reader, such as why data is missing.
+    - ``queries``: maps each metric to its query's name. A query may return several series, each of which is a metric.
+    - ``find_counter``: returns the raw counter that a query reads, if the server knows of one.
+    - ``in_promql``: True if the queries are PromQL and can be edited.
+    - ``buckets``: the sample times.
     """
 
     affected: Mapping[str, Series]
@@ -52,7 +55,7 @@ class Measured(Value):
         notes, groups = list(self.notes), []
         for release, group in zip(self.releases, (self.affected, self.unaffected), strict=True):
             notes += [
-                f"{name} of {release}: no data, so it is treated as {value:g}"
+                f"{name} has no data for {release}, so its value is treated as {value:g}"
                 for name, value in missing.items()
                 if all(found is None for found in group[name])
             ]
@@ -76,7 +79,7 @@ class Measured(Value):
                 query = self.queries.get(name, name)
                 ways = f"add --missing {quote(f'{query}=0')}"
                 ways += f", or use {VECTOR} in the query" if self.in_promql else ""
-                without = f"{name} of {' and '.join(gaps)}: data is missing"
+                without = f"{name} is missing data for {' and '.join(gaps)}"
                 if begins := _first_sample(self.affected[name]):
                     last = len(self.affected[name]) - begins
                     without += (

@@ -41,7 +41,7 @@ class Row(NamedTuple):
 
 
 def read_rows(file: Path) -> tuple[list[Row], str]:
-    """Return the rows of a file and its separator, which is a comma for JSON.
+    """Return a file's rows and its column separator. For a JSON file, the separator is reported as a comma.
 
     Raises:
         UsageError: the file cannot be read, or is not in a supported format.
@@ -110,7 +110,7 @@ def _csv_rows(file: Path, text: str, skipped: int, separator: str) -> Iterator[R
         header.pop()
     names = [name for name in header if name]
     if len(names) != len(set(names)) or any(map(is_number, names)):
-        raise UsageError(f"{file}:{skipped + 1} is not a header that gives each column a unique name: {EXAMPLE}")
+        raise UsageError(f"{file}:{skipped + 1} is not a header with a unique name for each column: {EXAMPLE}")
     for cells in lines:
         place = f"{file}:{skipped + lines.line_num}"
         if not "".join(cells).strip() or cells[: len(header)] == header:  # concatenated exports repeat the header
@@ -120,7 +120,7 @@ def _csv_rows(file: Path, text: str, skipped: int, separator: str) -> Iterator[R
             raise UsageError(f"{place} has {len(cells)} values for {len(header)} columns: {fix}")
         named = list(zip(header, map(str.strip, cells), strict=False))
         if any(cell and not name for name, cell in named):
-            raise UsageError(f"{place} has a value in a column without a name: name the column, or remove it")
+            raise UsageError(f"{place} has a value in an unnamed column: name the column, or remove it")
         yield Row(place, {name: cell for name, cell in named if name})
 
 

@@ -78,7 +78,7 @@ class Pair(Value):
         """Return this series' ``count`` values, given all query results and each query's default for missing data.
 
         Raises:
-            UsageError: the query has started to return several series.
+            UsageError: the query used to return one series, but now returns several.
         """
         series, without = found[self.query], missing[self.query] if missing else None
         if self.labels is not None:
@@ -142,5 +142,5 @@ def _is_grouped(query: str, series: Sequence[str]) -> bool:
 
 
 def _too_many(series: ByLabels) -> str:
-    fix = "aggregate them with max(), or with max by (path) for one series per path"
+    fix = "aggregate the series with max(), or with max by (path) to get one series per path"
     return f"the query returns {len(series)} series, and {next(iter(series))} exists in only one group: {fix}"

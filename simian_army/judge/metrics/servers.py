@@ -53,7 +53,7 @@ def _parse_header(text: str) -> tuple[str, str]:
 
 def _signer(region: str) -> Sign:
     if not _REGION.fullmatch(region):
-        raise UsageError(f"--sigv4: {quoted(region)} is not an AWS region: use a name such as eu-west-1")
+        raise UsageError(f"--sigv4: {quoted(region)} is not a valid AWS region: use a name such as eu-west-1")
     from simian_army.platforms.aws.signing import RequestSigner
 
     return RequestSigner(region, "aps").sign

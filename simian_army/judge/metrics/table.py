@@ -86,7 +86,7 @@ def _times(rows: Sequence[Row]) -> list[tuple[float, Sequence[str]]]:
 
 
 def _time_parts(row: Row) -> list[str]:
-    """Return the time column, or a date column and the column with the time of day."""
+    """Return the names of the columns that hold a row's time: one column, or a date and a time-of-day column."""
     found = time_columns(list(row.cells))
     dates = [name for name in found[1:] if name.lower() == "date"]
     return [dates[0], found[0]] if dates and ":" in row.cells[found[0]][:3] else found[:1]
@@ -99,7 +99,7 @@ def _unnamed_time_column(rows: Sequence[Row]) -> str | None:
     name = next(iter(rows[0].cells))
     cells = [row.cells.get(name, "") for row in rows]
     if all(map(_TIMESTAMP.fullmatch, cells)) and cells == sorted(cells) and cells[0] != cells[-1]:
-        fix = "rename it to time or, if it is a metric, add a time column"
+        fix = "rename it to `time` or, if it is a metric, add a `time` column"
         raise UsageError(f"{rows[0].place}: the column {quoted(name)} seems to contain timestamps: {fix}")
     return name if ":" in cells[0] and cells[0][:1].isdigit() and not is_number(cells[0]) else None
 
@@ -124,7 +124,7 @@ def _reject_mixed_series(name: str, column: Sequence[tuple[str, float, str]]) ->
         if cell != first:
             found = f"the column {quoted(name)} distinguishes several series ({quoted(first)}, {quoted(cell)})"
             raise UsageError(
-                f"{place}: {found}: give each series its own column, or remove this column to average them"
+                f"{place}: {found}; give each series its own column, or remove this column to average the series"
             )
 
 

@@ -43,7 +43,7 @@ def events_of_run(fleet: str, run: Sequence[AuditEvent], new: Iterable[AuditEven
 
 
 class _News(Value):
-    """Builds the Kubernetes Events of one run. ``intents`` holds its faults' INTENDED events, by target."""
+    """Builds the Kubernetes Events of one run. ``intents`` maps each target to its INTENDED ledger event."""
 
     fleet: str
     record: RunRecord
@@ -60,7 +60,10 @@ class _News(Value):
             yield self._event(event, about, [self.record.faults[event.target]], event.target)
 
     def about_workloads(self, event: AuditEvent) -> Iterator[ObjectEvent]:
-        """Create Events for workloads rather than for each target, when faults begin and when all faults have ended."""
+        """Create Events for the affected workloads rather than for each target.
+
+        A workload gets an Event when its faults begin and when all of them have ended.
+        """
         target = self._target(event.target)
         for about in self._workloads(event.target) or (() if target.kind in MEMBERS else (target,)):
             faults = [each for each in self.record.injected if about in self._workloads(each.target)]
@@ -103,12 +106,12 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
             until = f" until {fault.deadline:%Y-%m-%d %H:%M:%S} UTC" if fault.is_held else ""
             return "FaultInjected", f"This is a test by Simian Army: {what}{until}"
         case Phase.STUCK:
-            return "FaultStuck", f"A test by Simian Army could not be reverted yet: {what}: {detail}"
+            return "FaultStuck", f"A test by Simian Army ({what}) could not be reverted yet: {detail}"
         case Phase.UNKNOWN:
-            return "FaultUnknown", f"This may have been a test by Simian Army: {what}: {detail}"
+            return "FaultUnknown", f"This may have been a test by Simian Army ({what}): {detail}"
     if fault.early or EndData.of(event).is_forced:
-        return "FaultStopped", f"A test by Simian Army was stopped: {what}: {one_line(fault.why.text, 200)}"
-    return "FaultEnded", f"A test by Simian Army has ended: {what}: {detail}"
+        return "FaultStopped", f"A test by Simian Army ({what}) was stopped: {one_line(fault.why.text, 200)}"
+    return "FaultEnded", f"A test by Simian Army ({what}) has ended: {detail}"
 
 
 def _detail(event: AuditEvent, target: ObjectReference) -> str:
@@ -126,7 +129,7 @@ def _repair(stuck: AuditEvent, target: ObjectReference) -> tuple[str, str]:
         return instruction, without_context(command)
     if command:
         return "To get the repair command", for_others(simian("status"))
-    return "To revert the fault immediately after you fix the cause", for_others(simian("revert {}", stuck.run))
+    return "To revert the fault as soon as you have fixed the cause", for_others(simian("revert {}", stuck.run))
 
 
 def _cut(text: str, size: int) -> str:

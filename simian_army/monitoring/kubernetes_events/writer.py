@@ -47,12 +47,12 @@ class EventWriter(Struct):
         self._thread.start()
 
     def handle(self, event: AuditEvent) -> None:
-        """Queue a fault's event without blocking."""
+        """Queue a ledger event about a fault, without blocking."""
         self._queue.append(event)
         self._wake.set()
 
     def close(self, grace: float = GRACE) -> None:
-        """Flush pending Events within the given number of seconds, then stop."""
+        """Wait up to ``grace`` seconds for pending Events to be written, then stop."""
         self._closing.set()
         self._wake.set()
         if self._thread:

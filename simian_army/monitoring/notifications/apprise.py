@@ -33,7 +33,9 @@ class AppriseNotifier:
             raise ValueError('urls: expected a list, for example urls: ["${env:SLACK_URL}"]')
         for number, url in enumerate(urls):
             if not _URL.fullmatch(url):
-                raise ValueError(f"urls[{number}] is not a URL (its value is hidden): use a URL such as slack://...")
+                raise ValueError(
+                    f"urls[{number}] is not a valid URL (its value is hidden): use a URL such as slack://..."
+                )
         self._urls = tuple(urls)
         self._loaded_services: list[Any] | None = None
         self._last_notice: Notice | None = None

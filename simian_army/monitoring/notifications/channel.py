@@ -72,7 +72,7 @@ class Notifications(Value):
         return any(subscription.hears(phase, owners) for subscription in self.subscriptions)
 
     def tell(self, event: AuditEvent) -> str:
-        """Send an event's notifications and wait for them. Return the reason for a failure, or an empty string."""
+        """Send an event's notifications and wait for delivery. Return the failure reason; empty on success."""
         notice, channels, results = notice_of(event, self.fleet), self._channels_for(event), SimpleQueue[str]()
         for channel in channels:
             channel.put(notice, results.put)
@@ -83,7 +83,7 @@ class Notifications(Value):
         return [subscription.channel for subscription in self.subscriptions if subscription.includes(event)]
 
     def close(self, grace: float = GRACE) -> None:
-        """Flush each notifier's queue within the given number of seconds, then stop."""
+        """Flush and stop each notifier's queue, waiting up to ``grace`` seconds for each."""
         for subscription in self.subscriptions:
             subscription.channel.close(grace)
 
@@ -94,7 +94,7 @@ def is_clean_outcome(event: AuditEvent) -> bool:
 
 
 class QueuedNotice(NamedTuple):
-    """A notification to send. ``done`` is called with the reason for a failure, or with an empty string."""
+    """A notification to send. ``done`` is called with the failure reason, or with an empty string on success."""
 
     notice: Notice
     done: Callable[[str], None]
@@ -106,8 +106,8 @@ def _ignore(_error: str) -> None: ...
 class Channel(Struct):
     """Sends one notifier's queued notifications from a background thread.
 
-    A notifier call that hangs cannot be stopped. It stays in its own thread, and no other call is made until it
-    returns.
+    A notifier call that hangs cannot be stopped. It continues in its own thread, and the notifier is not called again
+    until that call returns.
 
     Args:
         name: the notifier's name in the log.
@@ -148,7 +148,7 @@ class Channel(Struct):
         self._wake.set()
 
     def close(self, grace: float = GRACE) -> None:
-        """Try each queued notification once, stop after ``grace`` seconds, and report those that were not sent."""
+        """Try to send each queued notification once, for up to ``grace`` seconds in total. Report any left unsent."""
         self._closing.set()
         self._wake.set()
         if self._thread:
@@ -162,9 +162,9 @@ class Channel(Struct):
             done("the agent stopped")
 
     def send_once(self, notice: Notice) -> str:
-        """Send a notification now, without retries. Return the reason for a failure, or an empty string."""
+        """Send a notification now, without retries. Return the failure reason, or an empty string on success."""
         if self._hanging_call and not self._hanging_call.is_set():
-            return f"an earlier call is still running after more than {self.timeout:g} s"
+            return f"an earlier notification is still being sent after more than {self.timeout:g} s"
         done, errors = threading.Event(), list[str]()
 
         def call() -> None:

@@ -19,7 +19,7 @@ from simian_army.platforms.aws.settings import ACCOUNT, AwsSettings
 
 @dataclass(slots=True)
 class ResponseDates:
-    """The Date header of the latest response from each service and region. Thread-safe."""
+    """Records the Date header of the latest response from each service and region. Thread-safe."""
 
     clock: Clock
     _latest: dict[tuple[str, str], ServerDate | None] = field(default_factory=dict, init=False)
@@ -62,8 +62,9 @@ class CallerIdentity(Value):
 class Login:
     """An authenticated session for one account.
 
-    ``expected`` is the account ID. If it is empty, any configured account is accepted, or any account if none is
-    configured. ``root`` is the login that assumes this login's role. ``load_session`` reloads the credentials.
+    ``expected`` is the expected account ID. If it is empty, any configured account is accepted; if no accounts are
+    configured either, any account is accepted. ``root`` is the login that assumes this login's role. ``load_session``
+    reloads the credentials.
 
     Clients are created on first use, one for reads and one for writes in each service and region. Clients are
     thread-safe; the session is not, so it is used under the lock.
@@ -158,8 +159,8 @@ class Login:
         allowed = (self.expected,) if self.expected else self.settings.accounts
         if not account or (allowed and account not in allowed):
             problem = f"these credentials belong to account {account or 'unknown'}, not to {' or '.join(allowed)}"
-            fix = "use the right profile or role, or correct platforms.aws.accounts; no other request was sent"
-            raise WrongPlace(f"{call}: {problem}: {fix}")
+            fix = "use the right profile or role, or correct platforms.aws.accounts"
+            raise WrongPlace(f"{call}: {problem}, so no other request was sent; {fix}")
         return CallerIdentity(account, arn, arn.split(":")[1] if arn.startswith("arn:") else "aws", endpoint)
 
 

@@ -34,7 +34,7 @@ def name_of(mark: Mark, target: str) -> str:
 
 
 class StartSchedule(Value):
-    """The schedule that restarts the instance whose ARN is ``target``. ``role`` is the scheduler's role."""
+    """The schedule that restarts the instance with the ARN ``target``. The scheduler assumes the IAM role ``role``."""
 
     region_client: RegionClient
     arn: Arn

@@ -77,7 +77,7 @@ class Checks(Value):
     finder: Finder
 
     def run(self, kinds: Sequence[FaultKind], selectors: Sequence[Selector]) -> Iterator[Evidence]:
-        """Yield a result for each tested permission, plus one per region that lists the untestable permissions."""
+        """Yield a result for each tested permission, plus one result per region listing the untestable permissions."""
         lists, region_clients = self.finder.lists, list[RegionClient]()
         for login in lists.logins:
             try:
@@ -104,7 +104,10 @@ class Checks(Value):
             yield from _check_changes(region_client, wanted, required, examples.get(region_client.scope, ""))
 
     def _used(self, action: str) -> bool:
-        """Return whether the configuration needs an action. Scheduling actions need a scheduler role."""
+        """Return whether the configuration needs an IAM action.
+
+        Scheduling actions are needed only if a scheduler role is configured.
+        """
         return bool(self.finder.lists.settings.scheduler_role) or not action.startswith(SCHEDULING)
 
     def _example_instances(
@@ -130,7 +133,7 @@ class Checks(Value):
 
 
 def reads_for(selectors: Sequence[Selector]) -> Mapping[str, Mapping[str, Any]]:
-    """Return the IAM read actions needed to find these targets and any resources that a fault has marked.
+    """Return the IAM read actions needed to find the selected targets and any resources that a fault has marked.
 
     Each action is mapped to the parameters of a cheap request that tests it.
     """

@@ -87,7 +87,7 @@ class AlarmReader(Value):
         ]
         if not region_clients:
             raise PlatformError(
-                f"aws: {', '.join(scopes)} matches no configured account and region: see platforms.aws.regions"
+                f"aws: {', '.join(scopes)} matches no configured account and region; see platforms.aws.regions"
             )
         return self.lists.each(lambda region_client: list(_read_alarms(region_client, patterns)), region_clients)
 
@@ -110,7 +110,7 @@ def _read_alarms(region_client: RegionClient, patterns: Collection[str]) -> Iter
 def _alarm(region_client: RegionClient, raw: Any) -> Alarm:
     name, state = (raw.get("AlarmName"), raw.get("StateValue")) if isinstance(raw, dict) else (None, None)
     if not (isinstance(name, str) and isinstance(state, str)):
-        raise PlatformError(f"{region_client.scope}: cloudwatch:DescribeAlarms: an alarm has no name or state")
+        raise PlatformError(f"{region_client.scope}: cloudwatch:DescribeAlarms returned an alarm with no name or state")
     return Alarm(
         name,
         region_client.scope,

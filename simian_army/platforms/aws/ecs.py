@@ -39,7 +39,7 @@ class Cluster(Value):
     def arns(self, kind: str, **filters: str) -> list[str]:
         """Return the ARNs of the cluster's services (``kind="service"``) or tasks (``kind="task"``).
 
-        Only tasks whose desired status is RUNNING are listed, which includes tasks that are still starting.
+        Only tasks whose desired status is RUNNING are listed, including those that are still starting.
         """
         try:
             return self.region_client.each("ecs", f"List{kind.title()}s", f"{kind}Arns", cluster=self.name, **filters)
@@ -97,7 +97,7 @@ def describe(region_client: RegionClient, kind: str, names: Iterable[str], **par
     """Describe the ECS objects with these names or ARNs, including their tags. Missing objects are omitted.
 
     Raises:
-        PlatformError: the list is incomplete. ECS reports this under ``failures``, with status 200.
+        PlatformError: the list is incomplete. ECS reports such errors under ``failures``, with HTTP status 200.
     """
     wanted, size, operation = sorted(set(names)), _BATCHES[kind], f"Describe{kind[0].upper()}{kind[1:]}"
     found: list[Obj] = []

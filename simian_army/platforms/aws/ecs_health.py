@@ -23,7 +23,7 @@ def service_health(cluster: ecs.Cluster, name: str) -> Health:
     serving = _serving(cluster, service, tasks)
     wanted, deploying = ecs.count_wanted(service), ecs.deployment_under_way(service)
     more = len(tasks) - len(serving)
-    unserved = f" ({more} more running, but not healthy in the load balancer)" if more else ""
+    unserved = f" ({more} more running but not healthy in the load balancer)" if more else ""
     return Health(
         whole=len(serving) >= wanted,
         ready=len(serving),
@@ -79,7 +79,7 @@ def _healthy_targets(cluster: ecs.Cluster, service: Json) -> Iterator[list[Json]
 
 
 def _is_among(task: Json, targets: Sequence[Json], instances: Mapping[str, str | None]) -> bool:
-    """Return whether a task is among the targets, by its IP address or by its instance and host port."""
+    """Return whether a task is one of these load balancer targets, matched by IP address or instance and host port."""
     if addresses := _addresses(task):
         return any(target["Id"] in addresses for target in targets)
     instance = instances.get(task.get("containerInstanceArn", ""))

@@ -52,11 +52,17 @@ def group(raw: Any) -> dict[str, Any]:
 
 
 def facts_of(kind: str, obj: Json, group: str) -> dict[str, Any]:
-    """Return the facts of an instance or group.
+    """Return the facts about an instance or an Auto Scaling group.
 
-    An instance has ``state``, ``lifecycle`` (such as spot or on-demand), ``rootDevice`` (ebs, instance-store),
-    ``group``, ``Name`` (the tag) and ``host`` (the name that it may have as a Kubernetes node). An Auto Scaling group
-    has ``desired``, ``minimum``, ``maximum``, ``inService`` and ``suspended``.
+    An instance has these facts:
+
+    - ``state`` and ``group``.
+    - ``lifecycle``: the purchasing option, such as ``spot`` or ``on-demand``.
+    - ``rootDevice``: ``ebs`` or ``instance-store``.
+    - ``Name``: the value of the Name tag.
+    - ``host``: the private DNS name, which may also be the instance's Kubernetes node name.
+
+    An Auto Scaling group has ``desired``, ``minimum``, ``maximum``, ``inService`` and ``suspended``.
     """
     if kind == "instance":
         return {

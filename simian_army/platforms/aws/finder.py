@@ -56,7 +56,7 @@ class Finder(Value):
             raise PlatformError(f"aws: unknown target kind {selector.kind!r}; valid kinds: {', '.join(KINDS)}")
         group, needs = group_in_fields(selector.fields), tag_queries.parse(selector.labels)
         if group and selector.kind != "instance":
-            raise PlatformError(f"aws: the group field is only supported for instances, not for {selector.kind}")
+            raise PlatformError(f"aws: the `group` field is supported only for instances, not for {selector.kind}")
         if group:
             account, _, region = group.scope.partition("/")
             needs = (*needs, *group.needs(self.lists.settings.group_tag))
@@ -184,7 +184,7 @@ def _group(region_client: RegionClient, obj: Obj) -> Target:
 
 
 def _matches(selector: Selector, needs: Sequence[TagRequirement], obj: Obj, name_field: str) -> bool:
-    """Return whether an object's tags and names match the selector. ``name_field`` holds the object's ID or name."""
+    """Return whether an object's tags and names match the selector. ``name_field`` is the key of its ID or name."""
     if not tag_queries.holds(needs, obj["Tags"]):
         return False
     own_names = [

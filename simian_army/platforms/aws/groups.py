@@ -18,7 +18,7 @@ _GROUP = "autoScalingGroupName/"
 
 
 class Arn(NamedTuple):
-    """The parts of an ARN. ``name`` is the instance ID, the Auto Scaling group's name, or else the last segment."""
+    """The parts of an ARN. ``name`` is an instance ID, an Auto Scaling group name, or else the ARN's last segment."""
 
     service: str
     region: str

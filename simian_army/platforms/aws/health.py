@@ -66,7 +66,9 @@ def _count_wanted(capacity: int, weights: Mapping[str, int]) -> int:
 def _missing_processes(obj: Json) -> list[str]:
     """Return a note if the group cannot launch replacements."""
     return (
-        ["the group cannot launch instances, because Launch is suspended"] if "Launch" in facts.suspended(obj) else []
+        ["the group cannot launch instances, because its Launch process is suspended"]
+        if "Launch" in facts.suspended(obj)
+        else []
     )
 
 

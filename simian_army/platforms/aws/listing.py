@@ -49,7 +49,7 @@ class AwsLists(Struct):
         reachable = ", ".join(login.account for login in self.logins)
         hint = f"use credentials for {account}, and list that account in platforms.aws.accounts"
         raise WrongPlace(
-            f"aws: the target is in account {account}, but this configuration only covers {reachable}: {hint}"
+            f"aws: the target is in account {account}, but this configuration covers only {reachable}; {hint}"
         )
 
     def each(self, work: Callable[[RegionClient], Iterable[T]], region_clients: Sequence[RegionClient]) -> list[T]:

@@ -28,7 +28,7 @@ _TYPE = "auto-scaling-group"
 
 
 class WrittenMarks(Value):
-    """The signatures of the marks that this process has written and not yet removed. Thread-safe.
+    """Tracks the signatures of the marks that this process has written and not yet removed. Thread-safe.
 
     Tags are eventually consistent, so a mark that is not visible yet may appear later, and must still be removed.
     """
@@ -94,7 +94,9 @@ class Tagger(Value):
                 f"{self.target}: the mark was written, but could not be verified or removed: {error}"
             ) from error
         if conflict is not None:
-            raise Refused(f"{self.target}: another mark was written at the same time ({conflict}); no fault injected")
+            raise Refused(
+                f"{self.target}: another mark was written at the same time ({conflict}), so no fault was injected"
+            )
 
     def take(self, mark: Mark, present: Mapping[str, str] | None = None) -> None:
         """Remove any remaining tags of the mark. Pass the resource's current tags as ``present`` to avoid a read.
@@ -122,7 +124,8 @@ class Tagger(Value):
     def _read_back(self, new: Mapping[str, str], mark: Mark) -> str | None:
         """Read the tags back to verify a newly written fault mark.
 
-        Return None if the resource has this mark and no other. Otherwise remove this mark and describe the conflict.
+        Return None if the resource has this mark and no other. Otherwise, remove this mark and return a description of
+        the conflict.
         """
         present: Mapping[str, str] = {}
         for _ in range(MAX_READS):

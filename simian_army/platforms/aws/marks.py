@@ -32,7 +32,7 @@ def to_tags(mark: Mark) -> dict[str, str]:
     pieces = [text[start : start + _MAX_VALUE] for start in range(0, len(text), _MAX_VALUE)]
     keys = [f"{marks.ANNOTATION}.{mark.fleet}.{number}" for number in range(1, len(pieces) + 1)]
     if len(pieces) > MAX_TAGS or len(keys[-1]) > _MAX_KEY:
-        raise Refused(f"{mark.kind}: its mark does not fit in {MAX_TAGS} tags ({len(text)} characters)")
+        raise Refused(f"{mark.kind}: the fault's mark ({len(text)} characters) does not fit in {MAX_TAGS} tags")
     return {**dict(zip(keys, pieces, strict=True)), marks.LABEL: "true"}
 
 
@@ -45,7 +45,8 @@ def check_room(tags: Mapping[str, str], new: Mapping[str, str]) -> None:
     present = {key for key in tags if not key.startswith("aws:")}
     if len(present | set(new)) > AWS_LIMIT:
         raise Refused(
-            f"the resource has {len(present)} tags and AWS allows {AWS_LIMIT}: no room for the mark's {len(new)} tags"
+            f"the resource has {len(present)} tags and AWS allows {AWS_LIMIT}, so there is no room for the mark's "
+            f"{len(new)} tags"
         )
 
 

@@ -44,9 +44,10 @@ _IS_MARKED = (TagRequirement(marks.LABEL, None),)
 
 @with_older_names("AwsPort")
 class Aws(Value):
-    """The accounts and regions of a fleet. Thread-safe.
+    """The AWS platform, covering a fleet's accounts and regions. Thread-safe.
 
-    Implements ``Platform`` (core/protocols.py), and ``AwsPort`` (core/ports/aws.py), through which faults act.
+    Implements ``Platform`` (core/protocols.py). Also implements ``AwsPort`` (core/ports/aws.py), the interface that
+    faults use.
     """
 
     settings: AwsSettings
@@ -114,7 +115,10 @@ class Aws(Value):
         return tuple(Identity(self.name, caller.account, caller.endpoint, self.settings.embedded) for caller in callers)
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield each target that this fleet has marked (in tags or a zonal shift), with its mark or None if invalid."""
+        """Yield each target that this fleet has marked, in tags or in a zonal shift, together with its mark.
+
+        An invalid mark is yielded as None.
+        """
         del scopes  # only the configured accounts and regions are reachable
         failed: list[PlatformError] = []
 

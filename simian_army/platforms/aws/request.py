@@ -98,18 +98,20 @@ def error_of(call: Call, error: Exception) -> SimianError:
 
 def unexpected_answer(call: Call, why: str) -> SimianError:
     """Return the error for a response that cannot have come from AWS."""
-    text = f"{call}: the response is not from AWS: {why}; check the endpoint and any proxy"
+    text = f"{call}: the response is not from AWS ({why}); check the endpoint and any proxy"
     return Unknown(f"{text}; {_PERHAPS}") if call.act else PlatformError(text)
 
 
 def _not_sent(call: Call, error: Exception) -> SimianError | None:
     if isinstance(error, _credential_errors(b)):
         fix = "log in again, set platforms.aws.profile, or give the agent an IAM role"
-        return Forbidden(f"{call}: no usable credentials ({_short(error)}): {fix}")
+        return Forbidden(f"{call}: no usable credentials ({_short(error)}); {fix}")
     if isinstance(error, b.EndpointConnectionError | b.ConnectTimeoutError | b.ProxyConnectionError | b.SSLError):
         return PlatformError(f"{call}: AWS cannot be reached ({_short(error)}); check the region, endpoint and network")
     if isinstance(error, b.MissingDependencyException):
-        return Forbidden(f"{call}: not sent: {_short(error)}; this login needs `pip install 'simian-army[aws-login]'`")
+        return Forbidden(
+            f"{call}: not sent: {_short(error)}; to use this login method, run `pip install 'simian-army[aws-login]'`"
+        )
     if isinstance(error, b.BotoCoreError) and not isinstance(error, _after_sending(b)):
         return PlatformError(f"{call}: not sent: {_short(error)}")
     return None

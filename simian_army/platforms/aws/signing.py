@@ -42,7 +42,7 @@ class RequestSigner(Struct):
         try:
             SigV4Auth(self._load().get_frozen_credentials(), self.service, self.region).add_auth(request)
         except BotoCoreError as error:
-            raise Forbidden(f"no usable AWS credentials for signing requests ({error}): {_FIX}") from error
+            raise Forbidden(f"no usable AWS credentials for signing requests ({error}); {_FIX}") from error
         return {name: value for name, value in request.headers.items() if name not in headers}
 
     def _load(self) -> Any:
@@ -50,5 +50,5 @@ class RequestSigner(Struct):
             if self._credentials is None or self._credentials.method in _FROM_FILE:
                 self._credentials = Session(profile=self.profile or None).get_credentials()
             if self._credentials is None:
-                raise Forbidden(f"there are no AWS credentials for signing requests: {_FIX}")
+                raise Forbidden(f"there are no AWS credentials for signing requests; {_FIX}")
             return self._credentials

@@ -24,7 +24,10 @@ _MAX_VALUES = 200  # the maximum that AWS accepts in one filter
 
 
 class TagRequirement(Value):
-    """Requires the tag ``key`` to have one of ``values``, or any value if None. ``wanted=False`` negates this."""
+    """A requirement that the tag ``key`` has one of ``values``, or any value if ``values`` is None.
+
+    ``wanted=False`` negates the requirement.
+    """
 
     key: str
     values: frozenset[str] | None
@@ -51,7 +54,7 @@ def parse(query: str) -> tuple[TagRequirement, ...]:
         need = _parse_requirement(match) if match else None
         if match is None or need is None:
             raise PlatformError(
-                f"aws: cannot parse the tag query {quoted(query)} at {quoted(query[position:].strip())}: "
+                f"aws: cannot parse the tag query {quoted(query)} at {quoted(query[position:].strip())}; "
                 "use key=value, key!=value, key in (a,b), key notin (a,b), key or !key, "
                 "and put double quotes around text with spaces or commas"
             )
@@ -68,7 +71,7 @@ def holds(needs: Sequence[TagRequirement], tags: Mapping[str, str]) -> bool:
 def filters(needs: Sequence[TagRequirement], *, wild: bool) -> list[dict[str, Any]]:
     """Convert the requirements to AWS API filters. The filters may match too many resources, but never too few.
 
-    ``wild`` means that the service treats ``*`` and ``?`` in values as wildcards, so they are escaped.
+    Set ``wild`` if the service treats ``*`` and ``?`` in values as wildcards. Those characters are then escaped.
     """
     filters_by_name: dict[str, list[str]] = {}
     for need in needs:

@@ -1,4 +1,7 @@
-"""ARC zonal shifts. They cannot be tagged, so a fault stores its mark in the shift's comment."""
+"""Zonal shifts in Application Recovery Controller (ARC).
+
+A shift cannot be tagged, so a fault stores its mark in the shift's comment.
+"""
 
 from __future__ import annotations
 

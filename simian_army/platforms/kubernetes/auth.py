@@ -46,7 +46,9 @@ def login(settings: ClusterSettings) -> Session:
         try:
             return open_session(service_account_access(_SERVICE_ACCOUNT, os.environ))
         except (OSError, ValueError) as error:
-            raise _mistake(f"in-cluster cannot be used: {error}", "run in a pod, or use another context") from error
+            raise _mistake(
+                f"the `in-cluster` context cannot be used: {error}", "run in a pod, or use another context"
+            ) from error
     path = os.environ.get("KUBECONFIG") or "~/.kube/config"
     files = [file for name in path.split(os.pathsep) if name and (file := Path(name).expanduser()).exists()]
     if not files:
@@ -74,7 +76,7 @@ def _mistake(problem: str, hint: str) -> ConfigError:
 
 
 def context_access(context: Context, clock: Clock, timeout: float) -> Access:
-    """Return a context's server and credentials. An exec plugin may take three times the request ``timeout``.
+    """Return a context's server and credentials. An exec plugin's time limit is three times ``timeout``.
 
     Raises:
         OSError, ValueError: a kubeconfig entry cannot be used.
@@ -206,7 +208,7 @@ def official_access(path: str, context: Context, timeout: float) -> Access:
     if provider and not configuration.api_key.get("BearerToken"):  # the client only logs its error
         problem = f"{provider.get('name')} (auth-provider) returned no credentials"
         hint = f"log in again, or run `kubectl --context {quote(context.name)} version` to see the provider's error"
-        raise PlatformError(f"kubernetes: context {context.name!r}: {problem}: {hint}")
+        raise PlatformError(f"kubernetes: context {context.name!r}: {problem}; {hint}")
     thread = TimeLimited(timeout)  # a single thread, so that refreshes never overlap
     return Access(
         host=str(configuration.host),

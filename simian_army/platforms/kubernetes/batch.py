@@ -48,7 +48,10 @@ def list_objects(
 def patch_objects(
     patch: Patch, requests: Sequence[PatchRequest], clock: Clock
 ) -> list[dict[str, Any] | SimianError | None]:
-    """Send each patch once. For each, return the patched object, the error, or None if time ran out before sending."""
+    """Send each patch once, without retries.
+
+    Each result is the patched object, the error, or None if time ran out before the patch was sent.
+    """
     deadline = clock.monotonic() + SENDING
     return send_all(lambda request: patch(*request), requests, lambda: clock.monotonic() <= deadline, PATCHES_AT_ONCE)
 
@@ -56,7 +59,10 @@ def patch_objects(
 def evict_pods(
     evict: Callable[[Target], None], pods: Sequence[Target], may_send: Callable[[], bool]
 ) -> list[SimianError | None]:
-    """Evict pods without retries while ``may_send`` returns True. For each pod, return the error or None on success."""
+    """Evict pods, without retries, as long as ``may_send`` returns True.
+
+    Each result is the pod's error, or None if its eviction succeeded.
+    """
 
     def send(pod: Target) -> bool:
         evict(pod)
@@ -64,7 +70,7 @@ def evict_pods(
 
     answers = send_all(send, pods, may_send)
     unsent = Refused(
-        "not sent: time ran out, the lease was about to end, the fleet was halted, or a blackout had started"
+        "not sent: time ran out, the lease was about to expire, the fleet was halted, or a blackout had started"
     )
     return [unsent if answer is None else answer if isinstance(answer, SimianError) else None for answer in answers]
 
@@ -72,7 +78,10 @@ def evict_pods(
 def send_all(
     act: Callable[[T], U], items: Sequence[T], may_send: Callable[[], bool], at_once: int = AT_ONCE
 ) -> list[U | SimianError | None]:
-    """Call ``act`` once for each item, in parallel. Return each result or error, or None if ``may_send`` was False."""
+    """Call ``act`` once for each item, in parallel, and return each call's result or error.
+
+    If ``may_send`` returns False, the item is skipped and its result is None.
+    """
 
     def send(item: T) -> U | SimianError | None:
         try:

@@ -67,7 +67,7 @@ class CachedLists(Struct):
 
 
 def _without_managers(entry: Entry) -> dict[str, Any] | None:
-    """Return a complete object without ``managedFields``, which is large and unused."""
+    """Return the entry's full object, minus ``managedFields``, which is large and unused."""
     obj = entry.whole or {}
     obj.get("metadata", {}).pop("managedFields", None)
     return obj or None

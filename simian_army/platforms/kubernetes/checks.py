@@ -39,10 +39,10 @@ AT_ONCE = 8
 
 _WITHOUT = {
     "events": "faults are not announced with Kubernetes Events",
-    "pods": "results cannot show how an evicted pod ended",
+    "pods": "results cannot show how an evicted pod terminated",
     "services": "the callers of an affected Service are not watched, and `traffic: true` measures nothing",
     "configmaps": "callers whose only reference to a Service is in a ConfigMap are not watched",
-    "get configmaps": "a rollback cannot check that the ConfigMaps used by the earlier revision still exist",
+    "get configmaps": "a rollback cannot check that the ConfigMaps required by the earlier revision still exist",
 }
 """The features that are lost without the optional permissions on each resource."""
 
@@ -67,7 +67,7 @@ class Checks(Value):
         with ThreadPoolExecutor(AT_ONCE, "namespaces") as pool:
             for name, is_missing in zip(names, pool.map(self._is_missing, names), strict=True):
                 if is_missing:
-                    fix = "check its name in platforms.kubernetes.namespaces and in each monkey's select section"
+                    fix = "check the name in platforms.kubernetes.namespaces and in each monkey's `select` section"
                     yield Evidence(holds=False, detail=f"namespace {name} does not exist: {fix}")
 
     def _is_missing(self, namespace: str) -> bool:
@@ -81,7 +81,7 @@ class Checks(Value):
         return False
 
     def optional_kinds(self, selectors: Iterable[Selector]) -> Iterator[Evidence]:
-        """Report whether each selected custom resource is installed. The check fails only if all are missing."""
+        """Report whether each selected custom resource is installed. The check fails only if none is installed."""
         selected = dict.fromkeys(KINDS.get(selector.kind) for selector in selectors)
         kinds = [kind for kind in selected if kind and kind.optional]
         missing = [kind for kind in kinds if not self._is_installed(kind)]
@@ -92,8 +92,8 @@ class Checks(Value):
             elif len(missing) < len(kinds):
                 yield Evidence(holds=True, detail=f"{name} are not installed, so no monkey can target them")
             else:
-                fix = "no monkey can target them; install their CRD, or choose another fault"
-                yield Evidence(holds=False, detail=f"{name} are not installed: {fix}")
+                fix = "install their CRD, or choose another fault"
+                yield Evidence(holds=False, detail=f"{name} are not installed, so no monkey can target them; {fix}")
 
     def _is_installed(self, kind: Kind) -> bool:
         """Return whether this kind is installed. Return True on errors, which the permission checks then report."""
@@ -112,8 +112,8 @@ class Checks(Value):
         if kind:
             return Evidence(holds=True, detail=f"{kind.plural}.{kind.group} are installed")
         names = " nor ".join(f"{kind.plural}.{kind.group}" for kind in POLICY_REPORTS)
-        fix = "install Kyverno, or only its CustomResourceDefinitions"
-        return Evidence(holds=False, detail=f"neither {names} is installed, so there are no policy reports: {fix}")
+        fix = "install Kyverno, or just its CustomResourceDefinitions"
+        return Evidence(holds=False, detail=f"neither {names} is installed, so there are no policy reports; {fix}")
 
     def game_days(self) -> Evidence:
         """Check that the GameDay custom resource is installed."""
@@ -121,7 +121,7 @@ class Checks(Value):
         if self._is_installed(GAME_DAY):
             return Evidence(holds=True, detail=f"{name} are installed")
         fix = f"set gameDays.enabled in the chart, or apply the output of `{simian('rbac')}`"
-        return Evidence(holds=False, detail=f"{name} are not installed, so no GameDay can be created: {fix}")
+        return Evidence(holds=False, detail=f"{name} are not installed, so no GameDay can be created; {fix}")
 
     def permissions(self, wants: PermissionNeeds) -> Iterator[Evidence]:
         """Check each permission that the agent needs, in each namespace.
@@ -175,7 +175,7 @@ class Checks(Value):
         return {kind.group for kind in RESOURCES.values() if kind.optional and kind.group not in served}
 
     def _rules(self, namespace: str) -> Sequence[Mapping[str, Any]]:
-        """Return our RBAC rules in a namespace with one request; empty if the server's list is incomplete."""
+        """Fetch our RBAC rules for a namespace in one request. Return no rules if the server's list is incomplete."""
         review = {"apiVersion": RULES_REVIEW.api_version, "kind": RULES_REVIEW.name, "spec": {"namespace": namespace}}
         call = Call("create", RULES_REVIEW, body=review)
         try:

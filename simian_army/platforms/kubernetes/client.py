@@ -190,7 +190,7 @@ class KubernetesClient:
         except OSError as error:
             raise self._no_answer(call, error) from error
         except ValueError:  # the error message and traceback would contain the token
-            problem = "not sent: the credentials of this context cannot be sent in an HTTP header"
+            problem = "not sent, because this context's credentials are not valid in an HTTP header"
             raise PlatformError(f"{self.host}: {call}: {problem}") from None
 
     def _read_whole(self, response: HTTPResponse, deadline: float, started: Started | None) -> bytes:

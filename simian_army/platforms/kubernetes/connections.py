@@ -75,9 +75,10 @@ class Access(Value):
 
 
 class Session(Value):
-    """A connection pool for one API server. ``authorize`` returns the authentication headers; names may repeat.
+    """A connection pool for one API server.
 
-    ``authority`` is the SHA-256 fingerprint of the CA bundle that the connections trust; empty if none is configured.
+    ``authorize`` returns the authentication headers, in which a header name may appear more than once. ``authority`` is
+    the SHA-256 fingerprint of the CA bundle that the connections trust, or empty if no bundle is configured.
     """
 
     host: str
@@ -225,7 +226,7 @@ class Connections:
                 connection.close()
 
     def clear(self) -> None:
-        """Close idle connections now, and active ones when their request completes."""
+        """Close idle connections now, and active ones when their requests complete."""
         self._is_closed = True
         with suppress(IndexError):  # none is left
             while True:

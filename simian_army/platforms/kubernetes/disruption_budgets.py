@@ -26,7 +26,7 @@ Label: TypeAlias = tuple[str, str]
 
 
 def _is_label(pair: tuple[object, object]) -> bool:
-    """Return whether the key and value are both strings, which manifest files do not guarantee."""
+    """Return whether the key and value are both strings. A manifest file may contain other types."""
     return all(isinstance(part, str) for part in pair)
 
 
@@ -180,7 +180,7 @@ def _list_limit(lists: ObjectLists, scope: str, kind: str) -> Limit:
 
 
 def _keep_needed(entry: Entry) -> Json:
-    """Return a complete object without large, unused fields such as ``managedFields``."""
+    """Return the entry's full object, minus large, unused fields such as ``managedFields``."""
     obj = entry.whole or {}
     metadata = {"namespace": entry.metadata.namespace, "name": entry.metadata.name}
     metadata |= {name: at(obj, f"metadata.{name}") for name in ("generation", "ownerReferences")}
@@ -193,7 +193,7 @@ def _budgets(found: Sequence[Json], workload: LimitedWorkload, ready: int | None
     if len(selecting) < 2:
         return [_budget(name, budget, workload, ready) for name, budget in selecting]
     names = " and ".join(name for name, _ in selecting)
-    reason = "the eviction API refuses a pod with more than one PodDisruptionBudget"
+    reason = "the eviction API refuses to evict a pod with more than one PodDisruptionBudget"
     fix = Fix("other", f"change the selectors so that only one of {names} matches the pod")
     return [Floor(names, 0, f"{names}: each of these budgets selects the pod, and {reason}", fix)]
 
@@ -262,8 +262,8 @@ def _autoscaler(autoscaler: Json, workload: LimitedWorkload, ready: int | None) 
         return Floor(name, None, f"{name}: its spec.minReplicas is not set")
     if ready is None:
         return Floor(
-            name, None, f"{name}: keeps at least {minimum} (minReplicas), but the number of ready pods is unknown"
+            name, None, f"{name}: keeps at least {minimum} pods (minReplicas), but the number of ready pods is unknown"
         )
     fix = Fix("wait", f"wait until {name} has scaled up above its minReplicas")
-    detail = f"{name}: keeps at least {minimum} (minReplicas), {ready} are ready"
+    detail = f"{name}: keeps at least {minimum} pods (minReplicas), and {ready} are ready"
     return Floor(name, ready - minimum, detail, fix if ready <= minimum else None)

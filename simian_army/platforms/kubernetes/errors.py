@@ -73,7 +73,7 @@ class _ErrorStatus:
 
 def _unauthorized(call: Call, message: str, status: _ErrorStatus) -> SimianError:
     del call, status
-    return Forbidden(f"{message}: the credentials were not accepted: log in again or renew the token of this context")
+    return Forbidden(f"{message}: the credentials were not accepted; log in again, or renew this context's token")
 
 
 def _forbidden(call: Call, message: str, status: _ErrorStatus) -> SimianError:
@@ -81,7 +81,7 @@ def _forbidden(call: Call, message: str, status: _ErrorStatus) -> SimianError:
         return Refused(message)
     if _ANONYMOUS in status.message:  # suggest no grant: it would apply to every anonymous client
         return Forbidden(
-            f"{message}; the request was anonymous: this context has no credentials that the server accepts"
+            f"{message}; the request was anonymous, because this context has no credentials that the server accepts"
         )
     return Forbidden(f"{message}; {grant(call)}")
 

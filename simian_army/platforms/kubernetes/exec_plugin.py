@@ -59,7 +59,7 @@ def run_plugin(plugin: ExecPlugin, context: Context, seconds: float) -> Credenti
     name = f"kubernetes: context {context.name!r}: {plugin.command} (exec)"
     has_terminal = sys.stdin is not None and sys.stdin.isatty()
     if plugin.interactive_mode == "Always" and not has_terminal:
-        raise PlatformError(f"{name} needs an interactive terminal, but there is none")
+        raise PlatformError(f"{name} needs an interactive terminal, but none is available")
     interactive = has_terminal and plugin.interactive_mode != "Never"
     spec: dict[str, Any] = {"interactive": interactive}
     if plugin.provide_cluster_info:

@@ -69,8 +69,8 @@ def split_by_node(selector: Selector, nodes: Sequence[str]) -> list[Selector]:
 class ReadObject(Value):
     """An object's metadata.
 
-    If the object was read in full, this also holds its facts, its pod template's labels, and the data needed to compute
-    any requested facts that depend on other objects.
+    If the object was read in full, the other fields hold its facts, its pod template's labels, and the data needed to
+    compute any requested facts that depend on other objects.
     """
 
     metadata: Meta
@@ -82,7 +82,7 @@ class ReadObject(Value):
 class Finder(Value):
     """Finds objects in one cluster.
 
-    - ``namespaces``: the configured patterns.
+    - ``namespaces``: the configured namespace patterns.
     - ``made``: returns whether a given pod was created by one of our faults.
     - ``keep``, ``floors``: the lower limits on a workload's pod count (see workload_facts.py).
     """
@@ -95,12 +95,14 @@ class Finder(Value):
     floors: tuple[str, ...] = ()
 
     def find(self, selector: Selector) -> list[Target]:
-        """Return all objects that match, as targets.
+        """Return all objects that match the selector, as targets.
 
-        Normally only running pods that are not being deleted are returned. The exception is a selector that names
-        nodes, or a ConfigMap or Secret that pods use. Because it describes a fault's blast radius, it matches pods in
-        any phase and, if it names nodes, in every namespace. With ``placement``, only nodes and running pods are found.
-        Pods that we created for a fault have the fact ``made``.
+        Normally, pods are returned only if they are running and not being deleted. The exception is a selector for the
+        pods on named nodes, or for the pods that use a ConfigMap or Secret. Such a selector describes a fault's blast
+        radius, so it matches pods in any phase. If it names nodes, it also matches pods in every namespace.
+
+        A selector with ``placement`` finds only nodes and running pods. Pods that we created for a fault have the fact
+        ``made``.
 
         Raises:
             PlatformError: the kind is unknown, or a list is not complete.

@@ -45,7 +45,11 @@ class GameDayObject(Value):
 
 
 class Listing(Value):
-    """The result of listing GameDays: the ``objects`` up to a per-namespace limit, total ``counts``, and ``errors``."""
+    """The result of listing GameDays.
+
+    ``objects`` holds a limited number of GameDays per namespace, and ``counts`` gives each namespace's total.
+    ``errors`` has a message for each list that failed.
+    """
 
     objects: list[GameDayObject]
     counts: Counter[str]

@@ -52,7 +52,7 @@ def _statefulset(workload: Json) -> str:
         return ""
     new, wanted = _number(workload, "status.updatedReplicas"), _number(workload, "spec.replicas")
     if at(workload, "spec.updateStrategy.type") == "OnDelete":
-        return f"a deleted pod would be replaced by revision {after} (OnDelete, {new} of {wanted} pods are updated)"
+        return f"a deleted pod would be recreated at revision {after} (OnDelete, {new} of {wanted} pods are updated)"
     partition = _number(workload, "spec.updateStrategy.rollingUpdate.partition")
     if partition and new >= wanted - partition:
         return ""  # the rollout ends at the partition: a killed pod comes back with the old revision
@@ -96,7 +96,10 @@ class Group(Value):
 
 
 class CustomHealth(Value):
-    """A custom resource's health. ``counted_by`` is the workload that holds its replica count and may be autoscaled."""
+    """A custom resource's health.
+
+    ``counted_by`` is the workload that holds the resource's replica count, and that an autoscaler may scale.
+    """
 
     health: Health
     counted_by: Group

@@ -188,7 +188,7 @@ WEBHOOKS = {
 
 
 def find_kind(name: str) -> Kind:
-    """Return the kind that selectors or RBAC call ``name``.
+    """Look up a kind by the name that selectors or RBAC rules use for it.
 
     Raises:
         PlatformError: the kind is unknown.

@@ -77,7 +77,7 @@ class User(Value, rename="kebab"):
 
 
 class ContextEntry(Value):
-    """The names of a cluster and a user."""
+    """A context as written in a kubeconfig file: the names of a cluster and a user."""
 
     cluster: str | None = None
     user: str | None = None

@@ -83,7 +83,10 @@ class PageReader(msgspec.Struct):
 
 
 class ReadWarnings(msgspec.Struct):
-    """Logs each read failure once, and again only if its reason changes or a read succeeds in between. Thread-safe."""
+    """Logs read failures without repeating them. Thread-safe.
+
+    A failure is logged again only if its reason changes, or if the read has succeeded in between.
+    """
 
     _reasons: dict[Hashable, str] = msgspec.field(default_factory=dict)
     _lock: threading.Lock = msgspec.field(default_factory=threading.Lock)
@@ -130,7 +133,7 @@ class ObjectLists:
         Only one page of complete objects is in memory at a time. If an optional kind is not installed, the result is
         empty.
 
-        ``whole`` is the decoder. A TypedDict decoder skips all fields that it does not declare, which is much faster.
+        ``whole`` decodes complete objects. A TypedDict decoder is much faster, because it skips undeclared fields.
 
         Raises:
             Forbidden, PlatformError: the list could not be read completely.
@@ -168,7 +171,7 @@ class ObjectLists:
                     break
                 if page.next == token:
                     raise PlatformError(
-                        f"{self.client.host}: {call}: the list never ends, because each page points to itself"
+                        f"{self.client.host}: {call}: the list never ends, because a page links back to itself"
                     )
                 token = page.next
         finally:

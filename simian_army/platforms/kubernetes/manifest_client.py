@@ -97,7 +97,10 @@ def _made_by_keda(scaled: Json) -> Json:
 
 
 def _scaled(objects: Sequence[Json]) -> list[Json]:
-    """Return the objects, scaled up to their autoscalers' minimum. Autoscalers ignore workloads with zero replicas."""
+    """Return the objects, with each autoscaled workload's replicas set to its autoscaler's minimum.
+
+    Workloads with zero replicas are left unchanged, because autoscalers ignore them.
+    """
     least = {scaled_by(obj): at(obj, "spec.minReplicas") for obj in objects if obj.get("kind") == AUTOSCALER.name}
     keys = [(str(at(obj, "metadata.namespace")), str(obj.get("kind")), at(obj, "metadata.name")) for obj in objects]
     return [

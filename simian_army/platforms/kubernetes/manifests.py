@@ -41,10 +41,11 @@ class Manifest(Protocol):
 
 
 def find_in_manifests(manifests: Sequence[Manifest], selectors: Sequence[Selector]) -> list[Target]:
-    """Return the matching objects as targets with the facts ``FILE`` and ``LINE``. A target's id is its index.
+    """Return the matching objects as targets, with the facts ``FILE`` and ``LINE``.
 
-    An object that belongs to several clusters (see ``split_into_clusters``) is found once in each. If a cluster has no
-    Services, the ``SERVICES`` fact is unknown, because they may be defined in other files.
+    A target's id is its index in ``manifests``. An object that belongs to several clusters (see
+    ``split_into_clusters``) is found once in each. If a cluster has no Services, the ``SERVICES`` fact is unknown,
+    because the Services may be defined in other files.
     """
     stored = [_with_metadata(number, manifest.content) for number, manifest in enumerate(manifests)]
     places = [(manifest.file, _identity(obj)) for manifest, obj in zip(manifests, stored, strict=True)]

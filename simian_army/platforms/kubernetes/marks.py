@@ -57,8 +57,7 @@ def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda 
 def is_created_by_us(key: bytes, fleet: str, meta: Meta) -> bool:
     """Return whether our fleet created this pod for a fault.
 
-    Such a pod either has the fault's mark, which names the pod, or has a copy of the mark from the controller that
-    created it.
+    Such a pod has either a fault mark that names the pod, or a copy of the mark on the controller that created the pod.
     """
     if meta.annotations is None:
         return False

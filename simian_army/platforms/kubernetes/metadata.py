@@ -50,7 +50,10 @@ class Meta(Struct, gc=False, rename="camel"):
     deletion_timestamp: str | None = None
 
     def controller(self) -> OwnerRef | None:
-        """Return the object's controlling owner. The API server does not validate the owner's kind and name."""
+        """Return the object's controlling owner, or None if it has none.
+
+        Overly long values in the reference are truncated, because the API server does not validate them.
+        """
         for ref in self.owner_references or ():
             if ref.controller:
                 return ref if len(ref.kind) + len(ref.name) + len(ref.api_version) <= MAX_NAME else _limited(ref)
@@ -112,10 +115,10 @@ _REFUSALS = (("opt_out", annotation_key(OPT_OUT)), ("spare_on", annotation_key(S
 
 
 class MetadataParser:
-    """Parses object metadata, including our own annotations and those in ``annotations``.
+    """Parses object metadata, including our own annotations and those named in ``annotations``.
 
-    The opt-out annotations and those in ``annotations`` are merged into the labels.
-    Other annotations are skipped while parsing: some are as large as the object itself.
+    The opt-out annotations and those named in ``annotations`` are merged into the labels. Other annotations are skipped
+    while parsing, because some are as large as the object itself.
     """
 
     def __init__(self, annotations: tuple[str, ...] = ()) -> None:

@@ -174,7 +174,7 @@ class Nodes(Struct):
 
     @classmethod
     def of(cls, every: Sequence[Node]) -> Nodes:
-        """Index the nodes' zones by node name."""
+        """Create a ``Nodes`` from a list of all nodes, indexing their zones by node name."""
         return cls(every, {node.name: node.zone for node in every})
 
     def open_to(self, needs: NodeNeeds, zones: Collection[str]) -> tuple[frozenset[str], frozenset[str]]:

@@ -80,7 +80,7 @@ class OwnObjects(Value):
         HaltAnnotations(self.lists.client).set(namespace, name, reason)
 
     def find_deployment(self, namespace: str, name: str) -> str:
-        """Return a Deployment's name, falling back to the name from earlier chart versions if only that one exists."""
+        """Return ``name``, or the Deployment's name in earlier chart versions if only that Deployment exists."""
         older_names = [name.removesuffix(end) + older for older, end in OBJECTS.items() if name.endswith(f"-{end}")]
         for candidate in (name, *older_names):
             try:

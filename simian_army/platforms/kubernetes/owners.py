@@ -74,10 +74,11 @@ class Owners(Struct):
         return frozenset(meta.name for meta in metas)
 
     def prefer_one_list(self, namespaces: int, *, whole: bool = False) -> bool:
-        """Return whether to use one cluster-wide list instead of one list for each of ``namespaces`` namespaces.
+        """Return whether to use one cluster-wide list instead of a separate list for each namespace.
 
-        One list is preferred if it is faster, or if the namespaces are unknown. For complete objects (``whole``),
-        separate lists are faster, because one response is parsed while the server writes the others.
+        ``namespaces`` is the number of namespaces to list. One list is preferred if it is faster, or if the namespaces
+        are unknown. For complete objects (``whole``), separate lists are faster, because one response is parsed while
+        the server writes the others.
         """
         most = self.wide and not whole and namespaces * 2 >= len(self._namespaces)
         return most or namespaces > self.bulk.lists.separate or not self._namespaces
@@ -165,7 +166,7 @@ def with_template(family: Family, name: str, labels: Mapping[str, str]) -> Famil
 def _own_labels(owner: Owner) -> Mapping[str, str] | None:
     """Return an owner's labels, without the annotations that a ReplicaSet copied from its Deployment.
 
-    A ReplicaSet keeps those copies even after they are removed from the Deployment.
+    A ReplicaSet keeps those copies even after the originals are removed from the Deployment.
     """
     is_copy = owner.ref.kind == "ReplicaSet" and owner.above is not None and owner.above.kind == "Deployment"
     if not is_copy or not owner.labels or not any(key.startswith(annotation_key("")) for key in owner.labels):

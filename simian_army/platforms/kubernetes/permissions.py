@@ -5,8 +5,8 @@ Three programs need them: the agent; the watchdog, which reverts faults if the a
 
 ``simian check`` verifies that the cluster grants these permissions, ``simian rbac`` prints them, and the chart has them
 as data (``files/rights.json``), because its templates cannot run this code. Tests compare that file with this code, and
-check with the audit log of a real API server that no permission is missing or unused. The exception is ``create`` on
-``pods/exec``: the server checks it before running a command, but it never appears in that log.
+use a real API server's audit log to check that no permission is missing or unused. The exception is ``create`` on
+``pods/exec``: the server checks this permission before running a command, but it never appears in the audit log.
 
 Simian Army always searches nodes and pods for fault marks, because an earlier configuration may have left marks behind.
 The fleet key needs no permission: the chart passes it in an environment variable, because a mounted Secret is readable
@@ -70,7 +70,7 @@ class PermissionNeeds(Value):
     - ``callers``: whether the callers of affected Services are watched; ``search_configmaps``: whether ConfigMaps are
       also searched to find callers. Faults still run if these permissions are missing.
     - ``own``: the names of Simian Army's own objects.
-    - ``owners``: group and resource of custom resources that own workloads.
+    - ``owners``: the API group and resource name of each custom resource that owns workloads.
     """
 
     namespaces: tuple[str, ...]

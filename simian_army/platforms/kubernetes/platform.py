@@ -53,9 +53,9 @@ from simian_army.platforms.kubernetes.survey import survey
 from simian_army.platforms.kubernetes.target_reads import CheckedPods, TargetReads
 from simian_army.platforms.kubernetes.webhooks import WebhookServices
 
-NO_EXEC = "running commands in containers is disabled: set platforms.kubernetes.exec: true, and grant pods/exec"
+NO_EXEC = "running commands in containers is disabled; set platforms.kubernetes.exec: true, and grant pods/exec"
 NO_SIDECAR = (
-    "the image for proxy pods is missing: set platforms.kubernetes.proxy_pods.sidecar to your Simian Army image, "
+    "no image is configured for proxy pods; set platforms.kubernetes.proxy_pods.sidecar to your Simian Army image, "
     "for example registry.example.com/simian-army:VERSION"
 )
 EMBEDDED_SIDECAR = "simian-army:embedded"
@@ -99,7 +99,7 @@ class Kubernetes(Value):
         """Load the credentials named in the settings. The connection is opened by the first request.
 
         ``time_left`` returns the number of seconds for which the agent may still make changes. Bulk evictions check it
-        before each pod.
+        before evicting each pod.
 
         Raises:
             ConfigError: the context or URL is missing or unusable.
@@ -183,7 +183,9 @@ class Kubernetes(Value):
         address, call = self._address(), Call("get", NAMESPACE, name="kube-system", partial=True)
         meta = parse_metadata(decode_object(self.client.host, call, self.client.read(call)))
         if meta is None:
-            raise PlatformError(f"{self.client.host}: {call}: cannot identify the cluster: the namespace has no uid")
+            raise PlatformError(
+                f"{self.client.host}: {call}: cannot identify the cluster, because the namespace has no UID"
+            )
         self._known_uids[address] = meta.uid
         return (replace(address, id=meta.uid),)
 
@@ -201,9 +203,9 @@ class Kubernetes(Value):
         return Identity(self.name, "", session.host, self.settings.embedded, name=name, authority=session.authority)
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Return every marked node, pod and object of the configured kinds.
+        """Yield every marked node, pod and object of the configured kinds.
 
-        If some of them cannot be listed, the others are returned before the error is raised.
+        If a list request fails, the objects from the other lists are yielded first, and then the error is raised.
         """
         failed: list[PlatformError] = []
         returned: set[tuple[str, str]] = set()  # several objects may have the mark of one fault
@@ -282,7 +284,7 @@ class Kubernetes(Value):
         self._change(Call("create", find_kind(target.kind), _scope(target), target.name, "eviction", body=eviction))
 
     def _expect_unchanged(self, pod: Target) -> None:
-        """Check that a pod has not changed since the guards checked it.
+        """Verify that a pod has not changed since the guards checked it.
 
         The server could check this as an eviction precondition, but only after charging the eviction to the
         PodDisruptionBudget. A failed eviction would then block all other evictions for two minutes.

@@ -1,4 +1,4 @@
-"""Follow the pods of workloads with watches, which are filtered at the server and shared between workloads.
+"""Follow the pods of workloads with watches. The watches are filtered server-side and shared between workloads.
 
 Only a watch shows how an evicted pod ended: the kubelet deletes the pod right after it has written the final status.
 If the watch permission is missing, the pods are listed every two seconds instead.
@@ -207,7 +207,7 @@ _UNKNOWN_OWNER = Target("", "", "", "", "", "", None, {})
 
 
 def _state(entry: Entry) -> PodState:
-    """Extract a pod's state, so that a long list need not hold complete pods in memory. The owner is left unknown."""
+    """Extract a pod's state, without its owner, so that long lists do not keep complete Pod objects in memory."""
     return pod_state(_UNKNOWN_OWNER, entry.whole or {})
 
 

@@ -55,7 +55,7 @@ class PolicyResults(Struct):
     """Finds the objects that violate certain policies. Thread-safe.
 
     - ``policies``: case-insensitive shell-style patterns for ``POLICY`` or ``SOURCE/POLICY``.
-    - ``results``: the results that count, such as ``fail``.
+    - ``results``: the report results that count as violations, such as ``fail``.
     """
 
     finder: Finder
@@ -65,7 +65,7 @@ class PolicyResults(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def violations(self, namespace: str) -> Sequence[PolicyViolation]:
-        """Return the policy violations in a namespace. The result may include other namespaces too.
+        """Return the policy violations in a namespace. The result may also include violations in other namespaces.
 
         Raises:
             Forbidden, PlatformError: a report cannot be read, or the cluster serves no policy report API.
@@ -81,7 +81,7 @@ class PolicyResults(Struct):
     def _read(self, scope: str) -> list[PolicyViolation]:
         kinds = list(served_kinds(self.finder.catalog))
         if not kinds:
-            raise PlatformError("the cluster serves no policy reports: is Kyverno installed?")
+            raise PlatformError("the cluster serves no policy reports; is Kyverno installed?")
         lists = ObjectLists(self.finder.lists.client, PAGE)
         query = (("labelSelector", f"{MANAGED_BY}!={SOURCE}"),)
         found = [lists.collect(Call("list", kind, scope, query=query), self._broken) for kind in kinds]

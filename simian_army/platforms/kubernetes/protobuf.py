@@ -1,4 +1,4 @@
-"""Decode metadata from protobuf, which an API server writes four times as fast as JSON.
+"""Decode object metadata from protobuf, which the API server encodes four times as fast as JSON.
 
 Fields that are not listed here are skipped, notably managedFields, which makes up most of a response.
 """
@@ -179,7 +179,7 @@ class MetadataDecoder:
 def _single_fields(data: bytes, at: int, end: int) -> tuple[dict[int, bytes], int]:
     """Return the non-repeated metadata fields by key, and the offset at which the other fields begin.
 
-    Servers write fields in the order of their numbers.
+    Servers write fields in field-number order.
     """
     fields: dict[int, bytes] = {}
     while at < end and (key := data[at]) < _LABEL:  # _fields() inlined: a generator is too slow for large lists
@@ -273,7 +273,7 @@ def _time(message: bytes) -> datetime:
 
 def _required(text: bytes) -> str:
     if not text:
-        raise ValueError("a name, uid or kind is missing")
+        raise ValueError("a name, UID or kind is missing")
     return text.decode()
 
 

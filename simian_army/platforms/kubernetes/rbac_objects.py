@@ -48,7 +48,7 @@ def _metadata(name: str, namespace: str) -> dict[str, Any]:
 
 
 def _rules(grants: Sequence[Grant]) -> Iterator[dict[str, Any]]:
-    """Merge grants with the same verbs into one rule per API group, or per resource for named objects."""
+    """Merge grants that have the same verbs: one rule per API group, or per resource if the grants name objects."""
     verbs: dict[tuple[str, str, str], list[str]] = {}
     for grant in grants:
         verbs.setdefault((grant.group, grant.resource, grant.name), []).append(grant.verb)

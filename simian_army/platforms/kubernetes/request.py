@@ -16,8 +16,8 @@ class Call(Value):
     """A request. ``verb`` is the RBAC verb.
 
     ``partial`` requests only metadata, and ``protobuf`` requests it as protobuf if the server supports that. ``table``
-    requests the columns that kubectl prints. ``merge`` sends a merge patch instead of a JSON patch, and ``path`` is for
-    requests without a resource (``/version``).
+    requests the columns that kubectl prints. ``merge`` sends a merge patch instead of a JSON patch, and ``path`` is the
+    URL path of a non-resource request, such as ``/version``.
     """
 
     verb: str

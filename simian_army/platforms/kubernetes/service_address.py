@@ -42,7 +42,7 @@ class ServiceAddress(Value):
 
 
 def workload_of(target: Target) -> tuple[str, str] | None:
-    """Return the kind and name of the outermost built-in workload that the target is or belongs to."""
+    """Return the kind and name of the outermost built-in workload among the target and its owners, or None."""
     chain = [(target.kind, target.name), *((level.kind.lower(), level.name) for level in target.levels)]
     return next((link for link in reversed(chain) if link[0] in WORKLOAD_KINDS), None)
 
@@ -71,7 +71,10 @@ def address_of(workload: Json, services: Iterable[Json]) -> ServiceAddress | Rea
 
 
 def ranked_services(services: Iterable[Json], labels: Mapping[str, str], workload: Json) -> list[Json]:
-    """Return the Services that select these pod labels: annotated ones first, then the one with the workload's name."""
+    """Return the Services that select pods with these labels, best first.
+
+    Services with a path annotation rank highest, followed by the Service that is named after the workload.
+    """
     name, selecting = at(workload, "metadata.name"), selecting_services(services, labels)
     return sorted(selecting, key=lambda each: (_path_of(each) is None, _name(each) != name, _name(each)))
 
@@ -104,7 +107,7 @@ def _cluster_ip(service: Json) -> str:
 
 
 def _ports(service: Json) -> Iterator[int]:
-    """Yield the Service's TCP ports that clients use, with HTTP ports first."""
+    """Yield the Service's client-facing TCP ports, with HTTP ports first."""
     ports: Sequence[Json] = sorted(items_at(service, "spec.ports"), key=lambda port: not _is_http(port))
     return (int(port["port"]) for port in ports if port.get("protocol", "TCP") == "TCP" and is_for_clients(port))
 

@@ -29,9 +29,9 @@ class ServiceName(NamedTuple):
 def named_services(pod: Json, namespace: str, config_maps: Mapping[str, Json] = NOTHING) -> frozenset[ServiceName]:
     """Return the Services that a pod or pod template may refer to in its environment, commands and arguments.
 
-    Any word that could be a host name counts, so intersect the result with the Services that exist. A Service's callers
-    are the workloads whose result contains it. ``config_maps`` maps ConfigMap names to their data, which is also
-    searched if the pod uses that ConfigMap. Secrets are never searched.
+    Every word that could be a host name is included, so intersect the result with the Services that exist. A Service's
+    callers are the workloads whose result contains that Service. ``config_maps`` maps ConfigMap names to their data;
+    the ConfigMaps that the pod uses are searched too. Secrets are never searched.
     """
     texts = (text[:MAX_TEXT] for text in _texts(pod, config_maps) if isinstance(text, str))
     return frozenset(name for text in texts for host in _hosts(text) for name in _meanings(host, namespace))

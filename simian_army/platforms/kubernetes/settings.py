@@ -46,7 +46,7 @@ class ObjectDefaults(Value):
     pull_secrets: tuple[str, ...] = ()
 
     def add_to(self, obj: Json) -> Json:
-        """Return the object with these defaults added to it and its pods. Existing metadata takes precedence."""
+        """Return the object with these defaults applied, including in its pod template. Existing values are kept."""
         metadata, spec = dict(obj.get("metadata") or {}), obj.get("spec") or {}
         for key, texts in (("labels", self.labels), ("annotations", self.annotations)):
             if texts:
@@ -85,7 +85,7 @@ class ClusterSettings(Value):
     - ``policies``: whether guards read the policy reports of other tools.
     - ``game_days``: whether GameDay objects are read.
     - ``own``: the names of Simian Army's own objects.
-    - ``owners``: group and resource of custom resources that own workloads.
+    - ``owners``: the API group and resource name of each custom resource that owns workloads.
     - ``own_defaults``: the metadata added to every object that we create.
     - ``fleet`` and ``key``: the name and key with which marks are signed.
     """

@@ -96,7 +96,7 @@ class _Scope(Value):
         }
 
     def _limits(self, kinds: Sequence[str]) -> Mapping[str, Sequence[Limit]]:
-        """Return the budgets and autoscalers by namespace."""
+        """Return the disruption budgets and autoscalers by namespace."""
         limits = list_limits(self.finder.lists, self.scope, kinds)
         if self.scope:
             return {self.scope: limits}
@@ -104,7 +104,7 @@ class _Scope(Value):
 
 
 class _LimitsByNamespace(dict[str, Sequence[Limit]]):
-    """Budgets and autoscalers by namespace, taken from lists of all namespaces."""
+    """Disruption budgets and autoscalers by namespace, taken from cluster-wide lists."""
 
     def __init__(self, limits: Sequence[Limit]) -> None:
         super().__init__()

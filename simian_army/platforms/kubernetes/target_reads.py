@@ -42,7 +42,7 @@ class CheckedPods(Struct):
     _latest: tuple[float, int] | None = None
 
     def note(self, body: bytes, now: float) -> None:
-        """Remember the version of a list of pods."""
+        """Store the resourceVersion of a pod list response."""
         with suppress(msgspec.DecodeError, ValueError):
             version = int(_LIST.decode(body)["metadata"]["resourceVersion"])
             self._latest = now, version
@@ -54,7 +54,7 @@ class CheckedPods(Struct):
 
 
 class TargetReads(KubernetesClient):
-    """A thread-safe client that prefetches the reads known to be needed, and caches their responses.
+    """A thread-safe client that prefetches the objects that every check of a target needs, and caches responses.
 
     Create a new one for each check, so that no response is older than the check.
     """
@@ -68,7 +68,7 @@ class TargetReads(KubernetesClient):
         self._answers = {call: pool.submit(client.read, call) for call in _calls_for(target)}
 
     def read(self, call: Call, started: Started | None = None) -> bytes:
-        """Return the body of a successful response. A cached complete object also serves reads of its metadata."""
+        """Return the body of a successful response. Metadata reads reuse the complete object if it is cached."""
         answer = self._answers.get(call) or self._answers.get(replace(call, partial=False))
         if answer and (error := answer.exception()):
             # raising the cached error itself would attach a traceback, which would keep the whole run in memory

@@ -132,7 +132,7 @@ def _decode(lists: ObjectLists, call: Call, decoder: msgspec.json.Decoder[T], bo
 
 @dataclass(slots=True)
 class Copies:
-    """The cached lists of one cluster. Threads may share them: at worst an entry is lost and listed again.
+    """The cached lists of one cluster. Threads may share the cache: at worst, a list is lost and read again.
 
     ``patience`` is the watch timeout in seconds. ``trouble`` is the reason why the last update failed, or empty.
     """
@@ -203,7 +203,7 @@ class Copies:
 
 @dataclass(slots=True)
 class CopiedLists(ObjectLists):
-    """Lists objects for a repeated search. Metadata lists are cached, unless the search needs too many lists."""
+    """Lists objects for a search that runs repeatedly. Caches metadata lists, unless the search uses too many."""
 
     separate: ClassVar[int] = 3
     copies: Copies = field(kw_only=True)
@@ -218,7 +218,7 @@ class CopiedLists(ObjectLists):
         return cls(lists.client, lists.page_size, lists.forms, copies=copies)
 
     def update(self) -> None:
-        """Refresh the lists that were requested since the last call."""
+        """Refresh the cached lists that have been used since the previous update."""
         used, self._used = self._used, set()
         self._too_many = len(used) > MANY
         self._current = {} if self._too_many else self.copies.update(used)

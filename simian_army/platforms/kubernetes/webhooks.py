@@ -1,4 +1,4 @@
-"""Find the Services that the API server itself calls: admission webhooks, API services, conversion webhooks."""
+"""Find the Services that the API server itself calls: admission and conversion webhooks, and aggregated APIs."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ _pages = msgspec.json.Decoder(_Page)  # created here: msgspec crashes if two thr
 class WebhookServices(Struct):
     """Reads which Services the API server itself calls. Thread-safe.
 
-    Requests are not retried: a guard has no time for that, and the next check tries again.
+    Requests are not retried: a guard cannot wait for retries, and the next check tries again.
 
     Raises (every method): Forbidden, PlatformError.
     """
@@ -166,7 +166,7 @@ def _called_services(kind: Kind, item: _Item) -> Iterator[ExtensionService]:
 
 
 def _service(client: _Client) -> _Service | None:
-    """Return a webhook's Service, including one that is given as an in-cluster URL."""
+    """Return the Service that a webhook calls, whether it is given as a reference or as an in-cluster URL."""
     if client.service:
         return client.service
     found = re.fullmatch(IN_CLUSTER, _host(client.url or ""), re.IGNORECASE)

@@ -53,7 +53,7 @@ class Workload(Value):
     """The data kept about a workload until its facts are computed.
 
     ``labels`` are its pods' labels, or None if it creates no pods. ``wanted`` is its desired pod count, or None if
-    unknown. ``needs`` holds the pods' requirements for the nodes that run them.
+    unknown. ``needs`` holds the pods' scheduling requirements.
     """
 
     scope: str
@@ -144,7 +144,7 @@ class WorkloadFacts(Value):
         return result
 
     def _ready_pods(self, scopes: Sequence[str]) -> Mapping[str, Sequence[ReadyPod]] | None:
-        """Return the ready pods by the uid of their workload."""
+        """Return the ready pods, keyed by their workload's UID."""
         try:
             found = run_in_parallel(lambda scope: list_ready_pods(self.lists, scope), scopes)
         except PlatformError as error:
@@ -167,7 +167,7 @@ def _read_service(entry: Entry) -> Json | None:
 
 
 class RelatedObjects(Value):
-    """The workloads' budgets, autoscalers, Services and pods, plus the cluster's nodes. None means unknown."""
+    """The workloads' PDBs, autoscalers, Services and pods, plus the cluster's nodes. None means unknown."""
 
     keep: Amount
     floors: tuple[str, ...]
@@ -178,7 +178,7 @@ class RelatedObjects(Value):
     nodes: Nodes | None
 
     def budgets_over(self, workload: Workload) -> list[Budget] | None:
-        """Return the budgets that select the workload's pods."""
+        """Return the PodDisruptionBudgets that select the workload's pods."""
         return self.budgets.over(workload.scope, workload.labels)
 
     def budget_names(self, workload: Workload) -> list[str] | None:
@@ -192,7 +192,7 @@ class RelatedObjects(Value):
         return None if budgets is None else [_status(budget) for budget in budgets]
 
     def limits(self, workload: Workload) -> Limits | None:
-        """Return how many pods must stay ready, and the disruptions that budgets and HPAs allow; None if unknown."""
+        """Return how many pods must stay ready, and the disruption limits from PDBs and HPAs; None if unknown."""
         budgets, pods = self.budgets_over(workload), self._pods_of(workload)
         autoscalers = self.autoscalers if HPA in self.floors else {}
         if autoscalers is None or budgets is None or pods is None or workload.wanted is None:
@@ -247,7 +247,7 @@ def _status(budget: Budget) -> BudgetStatus:
 
 
 def _serves(service: Json) -> bool:
-    """Return whether clients may use a Service, which is not the case if all of its ports are for metrics."""
+    """Return whether a Service serves clients. A Service that exposes only metrics ports does not."""
     ports = at(service, "spec.ports") or ()
     return not ports or any(map(is_for_clients, ports))
 

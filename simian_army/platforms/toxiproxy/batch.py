@@ -1,4 +1,4 @@
-"""Remove the toxics of many faults from one server, listing its proxies only once before and once afterwards."""
+"""Remove the toxics of many faults from one server, listing its proxies only twice: before and after."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def remove_toxics(server: ProxyServer, toxics: Sequence[Toxic]) -> list[Removal]
 
 
 class ToxicRemoval(Struct):
-    """Sends removals concurrently, and records which ones failed."""
+    """Sends toxic removal requests concurrently, and records which ones failed."""
 
     server: ProxyServer
     clock: Clock
@@ -56,7 +56,7 @@ class ToxicRemoval(Struct):
     _unsent: set[Toxic] = field(default_factory=set)
 
     def send(self, toxics: Sequence[Toxic]) -> None:
-        """Send each removal once. Removals that have not started within ``SEND_FOR`` seconds are skipped."""
+        """Send each removal request once. Requests that have not started within ``SEND_FOR`` seconds are skipped."""
         deadline = self.clock.monotonic() + SEND_FOR
 
         def remove(toxic: Toxic) -> None:
@@ -72,7 +72,7 @@ class ToxicRemoval(Struct):
             list(pool.map(remove, toxics))
 
     def result(self, toxic: Toxic, after: Proxies) -> Removal:
-        """Return the result of a removal, based on the proxies that were read afterwards."""
+        """Return the result of removing a toxic, based on the state of the proxies after the request."""
         left = [(toxic[0], name) for name in _names(after, toxic)]
         if not left:
             proxy = _absent(self.server, after, toxic)
@@ -80,12 +80,12 @@ class ToxicRemoval(Struct):
         place = f"{self.server.endpoint}: {toxic[0]}"
         if any(name in self._unsent for name in left):
             return Removal(trouble=f"{place}: pending; other removals took {SEND_FOR:g} s", under_way=True)
-        still_there = f"{place}: the toxic {left[0][1]} is still present after its removal"
+        still_there = f"{place}: the toxic {left[0][1]} is still present after being removed"
         return Removal(trouble=self._errors.get(left[0]) or still_there)
 
 
 def _read(server: ProxyServer, names: Sequence[str]) -> Proxies:
-    """Return all proxies. If one of them blocks the list request, read only those in ``names``, one at a time.
+    """Return all proxies. If a hanging proxy blocks the list request, read only those in ``names``, individually.
 
     Raises:
         PlatformError: the server cannot be read.

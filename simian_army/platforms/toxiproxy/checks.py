@@ -24,10 +24,10 @@ def check_answers(server: ProxyServer) -> Evidence:
 
 
 def check_exposure(server: ProxyServer) -> Iterator[Evidence]:
-    """Warn if the API, which has no authentication, is not on a loopback address."""
+    """Warn if the toxiproxy API, which has no authentication, is not on a loopback address."""
     if is_loopback(server.endpoint):
         return
-    risk = "its API has no authentication: any client can change every proxy; restrict API access to the agent"
+    risk = "its API has no authentication, so any client can change every proxy; allow only the agent to reach it"
     yield Evidence(holds=True, detail=f"warning: {server.endpoint} is not on loopback, and {risk}")
 
 

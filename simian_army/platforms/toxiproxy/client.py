@@ -89,8 +89,8 @@ class ToxiproxyClient(Struct):
     def _explained(self, url: str, error: PlatformError) -> PlatformError:
         """Return the error, with advice added if a proxy is hanging.
 
-        If a toxic is changed while a client has stopped reading, toxiproxy blocks requests for that proxy and for the
-        list of proxies until the client reads again. If the client is gone, those requests block forever.
+        If a toxic is changed while one of its proxy's clients is not reading, toxiproxy blocks requests for that proxy
+        and for the list of proxies until the client reads again. If the client is gone, those requests block forever.
         tests/platforms/toxiproxy/test_stalled_client.py shows why the proxy is not disabled.
         """
         if url == VERSION or _never_sent(error.__cause__):
@@ -102,7 +102,7 @@ class ToxiproxyClient(Struct):
         reason = "a client of one proxy has stopped reading, which blocks that proxy and any new connections through it"
         fix = "unless that client resumes soon, restart toxiproxy and recreate its proxies"
         kind = Blocked if type(error) is PlatformError else type(error)
-        return kind(f"{error}; {reason} (toxiproxy issue #558): {fix}")
+        return kind(f"{error}; {reason} (toxiproxy issue #558); {fix}")
 
     def _exchange(self, method: str, url: str, body: bytes | None = None) -> Response:
         started = self.clock.monotonic()
@@ -208,7 +208,7 @@ _GONE = frozenset({"proxy not found", "toxic not found"})
 
 
 class Blocked(PlatformError):
-    """Toxiproxy cannot list its proxies, or read a particular one, because a proxy's client has stopped reading.
+    """Toxiproxy blocks requests for one proxy and for the proxy list, because that proxy's client stopped reading.
 
     Every other proxy can still be read and changed individually.
     """

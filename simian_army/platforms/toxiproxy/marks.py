@@ -1,6 +1,6 @@
 """Store a fault's mark in the name of its toxic: the fleet, run and deadline, signed with the fleet key.
 
-The name has a numeric suffix (``.1``, ``.2``) unless the fault's only toxic is a delay. The suffix is not
+The name has a numeric suffix (``.1``, ``.2``) unless the fault's only toxic is a latency toxic. The suffix is not
 signed, because a name with another suffix still refers to the same fault.
 """
 
@@ -29,7 +29,10 @@ _NUMBER = re.compile(r"\.[1-9][0-9]?$")
 
 
 def prefix(fleet: str) -> str:
-    """Return the prefix of a fleet's toxic names. It is ambiguous: the prefix of ``shop`` also matches ``shop-eu``."""
+    """Return the prefix of a fleet's toxic names.
+
+    The prefix is ambiguous: the one for the fleet ``shop`` also matches the toxics of the fleet ``shop-eu``.
+    """
     return f"simian-{fleet}-"
 
 
@@ -59,7 +62,7 @@ def names_for(name: str, types: Sequence[str]) -> list[str]:
 
 
 def without_number(name: str) -> str:
-    """Return the name that all toxics of the same fault have in common."""
+    """Return a toxic's name without its numeric suffix. All toxics of one fault share this name."""
     return _NUMBER.sub("", name)
 
 
@@ -85,13 +88,13 @@ def is_genuine(key: bytes, endpoint: str, proxy: str, name: str) -> bool:
 
 def _mac(key: bytes, endpoint: str, proxy: str, unsigned: str) -> str:
     if not key:
-        raise UsageError("the fleet key is empty: generate one with `simian init` and set `key` in simian.yaml")
+        raise UsageError("the fleet key is empty; generate one with `simian init` and set `key` in simian.yaml")
     text = json.dumps(["simian-army toxic 1", endpoint, proxy, unsigned])
     return hmac.new(key, text.encode(), hashlib.sha256).hexdigest()[:_MAC_LENGTH]
 
 
 def marked_toxics(settings: ToxiproxySettings, endpoint: str, proxy: Json) -> Iterator[tuple[str, Mark | None]]:
-    """Yield the toxic name and mark of each of this fleet's faults on a proxy.
+    """Yield the toxic name and the mark for each fault that this fleet has injected into a proxy.
 
     The mark is None if its signature is invalid. Other fleets' toxics are skipped.
     """

@@ -79,7 +79,7 @@ class Toxiproxy(Value):
         return tuple(_each(self.servers, self._identity))
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield each proxy that has one of this fleet's toxics, and its mark (None if the signature is invalid)."""
+        """Yield the proxy and mark of each of this fleet's faults. The mark is None if its signature is invalid."""
         del scopes  # the configured servers are all there are
         failed: list[PlatformError] = []
 
@@ -145,7 +145,7 @@ class Toxiproxy(Value):
                 return server
         known = ", ".join(server.endpoint for server in self.servers)
         hint = "add its server to platforms.toxiproxy.endpoints"
-        raise WrongPlace(f"toxiproxy: {target.id} is not on a configured endpoint ({known}): {hint}")
+        raise WrongPlace(f"toxiproxy: {target.id} is not on a configured endpoint ({known}); {hint}")
 
     def _identity(self, server: ProxyServer) -> Identity:
         server.version()

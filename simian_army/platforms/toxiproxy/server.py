@@ -170,7 +170,7 @@ class ProxyServer:
         if left and problems:
             raise problems[0]
         if left:
-            raise PlatformError(f"{self.endpoint}: {name}: the toxic {left[0]} is still present after its removal")
+            raise PlatformError(f"{self.endpoint}: {name}: the toxic {left[0]} is still present after being removed")
         return bool(present)
 
     def delete_toxic(self, name: str, toxic_name: str) -> bool:
@@ -196,8 +196,8 @@ class ProxyServer:
 
     def _must_be_addressable(self, name: str) -> None:
         if not is_addressable(name):
-            hint = "give it a name without slashes or control characters"
-            raise PlatformError(f"{self.endpoint}: the proxy {name!r} cannot be addressed over HTTP: {hint}")
+            hint = "give the proxy a name without slashes or control characters"
+            raise PlatformError(f"{self.endpoint}: the proxy {name!r} cannot be addressed over HTTP; {hint}")
 
     def _compare(self, name: str, proxy: Any, wanted: Mapping[str, Json]) -> None:
         """Compare the toxics on the server with those that were sent."""
@@ -222,11 +222,13 @@ class ProxyServer:
         try:
             yield
         except (LookupError, TypeError, ValueError, AttributeError) as error:
-            raise Unknown(f"{self.endpoint}: {act}: unexpected response ({error!r}); it may have succeeded") from error
+            raise Unknown(
+                f"{self.endpoint}: {act}: unexpected response ({error!r}); the change may have been applied"
+            ) from error
 
 
 def names_on(proxy: Json, toxic_name: str) -> list[str]:
-    """Return the names of a proxy's toxics that equal ``toxic_name``, ignoring any numeric suffix."""
+    """Return the proxy's toxic names that equal ``toxic_name``, ignoring any numeric suffix."""
     return [toxic["name"] for toxic in proxy["toxics"] if without_number(toxic["name"]) == toxic_name]
 
 
@@ -273,6 +275,6 @@ def selected_servers(servers: Sequence[ProxyServer], selector: Selector) -> list
     if selector.kind != PROXY:
         raise PlatformError(f"toxiproxy: unknown target kind {selector.kind!r}; valid kinds: {PROXY}")
     if selector.labels or selector.fields:
-        raise PlatformError("toxiproxy: proxies have no labels: select by names")
+        raise PlatformError("toxiproxy: proxies have no labels; select proxies by name")
     scopes = Scopes((selector.scopes,))
     return [server for server in servers if server.place in scopes]

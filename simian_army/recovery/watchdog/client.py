@@ -1,6 +1,6 @@
 """The agent's client for the watchdog, the second process that reverts active faults if the agent dies.
 
-No reversible fault is injected until a running watchdog has acknowledged its record.
+No reversible fault is injected until a running watchdog has acknowledged the fault's record.
 """
 
 from __future__ import annotations
@@ -129,7 +129,7 @@ class WatchdogClient:
         self.start_watchdog()
         if not self._wait_until(self._is_running):
             reason = self.problem() or f"no heartbeat within {START_TIMEOUT:g} s"
-            raise Refused(f"no watchdog is running ({reason}): start one with `{simian('watchdog')}`")
+            raise Refused(f"no watchdog is running ({reason}); start one with `{simian('watchdog')}`")
 
     def _is_running(self) -> bool:
         return self._watchdog.alive and not self.problem()

@@ -104,7 +104,10 @@ class FileRecordStore(Struct):
         return {}
 
     def _changed_text(self, entry: os.DirEntry[str], name: str) -> tuple[FileVersion, str] | None:
-        """Return a record's text, reading it only if it changed: up to 1,000 records are polled ten times a second."""
+        """Return a record's version and text. The file is read again only if it has changed.
+
+        This matters because up to 1,000 records are polled ten times a second.
+        """
         with suppress(FileNotFoundError):  # it was deleted just now
             status = entry.stat()
             version, known = (status.st_ino, status.st_mtime_ns), self._texts.get(name)

@@ -1,4 +1,4 @@
-"""Heartbeats, stored alongside the records, with which the agent and the watchdog check each other's liveness."""
+"""Heartbeats, which let the agent and the watchdog check each other's liveness. Stored alongside the records."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class HeartbeatReader(Struct):
         self._started_at = self.clock.monotonic()
 
     def update(self, heartbeat: str) -> None:
-        """Update the state with the other process's latest stored heartbeat."""
+        """Update this reader with the other process's latest stored heartbeat."""
         if heartbeat and heartbeat != self._last:
             # The first heartbeat proves nothing: the process that wrote it may have died long ago.
             self._changed_at = self.clock.monotonic() if self._last else self._changed_at

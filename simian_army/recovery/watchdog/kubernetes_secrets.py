@@ -1,4 +1,4 @@
-"""Store the watchdog's records of active faults as Secrets in the fleet's namespace, for a fleet in a cluster."""
+"""Store the watchdog's records of active faults as Secrets in the fleet's namespace. Used inside a cluster."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ class SecretRecordStore(Value):
             self.port.delete_secret(self.namespace, name)
 
     def clear(self) -> None:
-        """Delete every record of the fleet, readable or not, and the heartbeats."""
+        """Delete the heartbeats and all of the fleet's records, including unreadable ones."""
         with self._translate_errors():
             secrets = self.port.list_secrets(self.namespace, f"{RECORD}={self.fleet}")
             for name in (*(str(secret["metadata"]["name"]) for secret in secrets), self._heartbeats):

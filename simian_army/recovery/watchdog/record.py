@@ -34,7 +34,7 @@ class Record(Value):
 
 
 def record_name(run: str, target: str) -> str:
-    """Return the record name for a run id and a target id, using only lower-case letters, digits and hyphens."""
+    """Return the record name for a run id and a target id. It contains only lower-case letters, digits and hyphens."""
     return f"simian-{run}-{hashlib.sha256(target.encode()).hexdigest()[:10]}"
 
 
@@ -82,8 +82,8 @@ class CheckedRecord(Value):
     """A stored record whose signature has been checked.
 
     ``held`` is the parsed record, or None if the signature is invalid or the record was renamed. ``revert_proof`` is
-    the watchdog's evidence that it reverted the fault, or empty; ``failure`` is why its last revert failed. These last
-    two fields are not signed.
+    the watchdog's evidence that it reverted the fault, or empty; ``failure`` is why the watchdog's last revert attempt
+    failed. These last two fields are not signed.
     """
 
     name: str

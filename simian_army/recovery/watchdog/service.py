@@ -1,4 +1,4 @@
-"""The watchdog's process: reverts each recorded fault at its deadline, or when no agent is alive."""
+"""The watchdog process, which reverts each recorded fault at its deadline, or earlier if no agent is alive."""
 
 from __future__ import annotations
 
@@ -49,9 +49,9 @@ log = logging.getLogger(__name__)
 class WatchedFault:
     """A fault that this watchdog will revert. All times are monotonic seconds.
 
-    ``tries`` counts failed reverts. ``failures`` is the same count without the reverts that were still in progress.
-    ``alone`` is true if the fault must be reverted individually, because a batch revert failed. ``stored_failure`` is
-    the failure that is saved in the fault's record.
+    ``tries`` counts unsuccessful revert attempts. ``failures`` counts only those that failed outright, not those that
+    found the revert still in progress. ``alone`` is true if the fault must be reverted individually, because a batch
+    revert failed. ``stored_failure`` is the failure that is saved in the fault's record.
     """
 
     held: HeldFault
@@ -152,9 +152,9 @@ class WatchdogService:
     def _watch_new(self, stored: StoredRecord, now: float) -> None:
         record = from_text(self.key, self.fleet, stored.text)
         if record is None or record.name != stored.name or record.fault.kind not in self.kinds:
-            reason = "its signature does not match this fleet and record name"
+            reason = "its signature is not valid for this fleet and record name"
             if record and record.name == stored.name:
-                reason = f"the fault {record.fault.kind} is not installed"
+                reason = f"the fault kind {record.fault.kind} is not installed"
             log.warning("watchdog record %s is ignored: %s", stored.name, reason)
             self._ignored.add(stored.name)
             return
@@ -201,7 +201,7 @@ class WatchdogService:
                 watched.reverting = False
 
     def _record_revert(self, held: HeldFault, proof: Evidence) -> bool:
-        """Mark a fault as reverted and stop watching it. Return False if that cannot be stored."""
+        """Mark a fault as reverted and stop watching it. Return False if its record cannot be updated."""
         name = record_name(*held.key)
         try:
             self.records.mark_reverted(name, proof.detail)

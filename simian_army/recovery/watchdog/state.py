@@ -20,9 +20,9 @@ from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords
 class WatchdogState(Value):
     """The watchdog's records of active faults, by run and target id.
 
-    ``place`` is where they are stored, and ``error`` is why they cannot be read, or empty. ``seen`` is the watchdog's
-    last heartbeat, and ``runs`` is true if it appears to be running. ``foreign`` counts the records that are not signed
-    with this fleet's key.
+    ``place`` is where the records are stored, and ``error`` is why they cannot be read, or empty. ``seen`` is the
+    watchdog's last heartbeat, and ``runs`` is true if the watchdog appears to be running. ``foreign`` counts the
+    records that are not signed with this fleet's key.
     """
 
     records: Mapping[tuple[str, str], CheckedRecord]
@@ -49,7 +49,7 @@ class WatchdogState(Value):
 
 
 def read_state(records: SignedRecords, ledger: Ledger, clock: Clock) -> WatchdogState:
-    """Read the watchdog's records, omitting faults that have ended according to the ledger.
+    """Read the watchdog's records, omitting those whose faults have ended according to the ledger.
 
     Raises:
         SimianError: the records or the ledger cannot be read.

@@ -80,5 +80,5 @@ class RecordStore(Protocol):
         ...
 
     def read_heartbeat(self, role: Role) -> str:
-        """Return the last heartbeat; empty if there never was one."""
+        """Return the last heartbeat of the agent or the watchdog; empty if none has been written."""
         ...

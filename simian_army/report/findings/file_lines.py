@@ -1,4 +1,4 @@
-"""Compute the file paths of findings for GitHub and GitLab, and their line fingerprints for GitHub."""
+"""Compute the file path of each finding for GitHub and GitLab, and its line fingerprint for GitHub."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ _INDENT = re.compile(r"[ \t]+")
 
 
 def path_in_repository(file: str) -> str:
-    """Return a file's path relative to the root of its git repository, or else to the current directory.
+    """Return a file's path relative to the root of its git repository.
 
-    If the file is in neither, return its absolute path.
+    Outside a repository, the path is relative to the current directory, or absolute if the file is not under that
+    directory.
     """
     place = Path(abspath(file))  # noqa: PTH100 - resolve() would leave the repository through a link
     top = next((folder for folder in place.parents if (folder / ".git").exists()), Path.cwd())
@@ -27,9 +28,9 @@ def path_in_repository(file: str) -> str:
 def hash_lines(text: str, lines: Collection[int]) -> Mapping[int, str]:
     """Return the fingerprint of each of these lines, which GitHub uses to track a finding when other lines change.
 
-    The algorithm must match the ``upload-sarif`` action, which warns about any other value. The fingerprint is a
-    polynomial hash of the next 100 characters, ignoring spaces and tabs, followed by the number of times that hash has
-    occurred so far.
+    The algorithm must match that of the ``upload-sarif`` action, which warns if a fingerprint differs from its own. The
+    fingerprint is a polynomial hash of the next 100 characters, ignoring spaces and tabs, followed by the number of
+    times that hash has occurred so far.
     """
     dense = _INDENT.sub("", text.replace("\r\n", "\n").replace("\r", "\n")) + END_OF_FILE
     units = array("H", dense.encode("utf-16-le", "surrogatepass") + bytes(2 * WINDOW))

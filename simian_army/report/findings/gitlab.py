@@ -18,7 +18,7 @@ SEVERITIES = {"error": "major", "warning": "minor"}
 def write_code_quality(findings: Sequence[Finding]) -> str:
     """Return the findings as a Code Quality report.
 
-    Findings without a file are omitted, because GitLab requires one.
+    Findings without a file are omitted, because GitLab requires a file path.
     """
     return json.dumps(list(_issues(findings)), indent=2) + "\n"
 

@@ -61,7 +61,10 @@ def _results(findings: Sequence[Finding]) -> Iterator[Mapping[str, Any]]:
 
 
 def _result(findings: Sequence[Finding], location: Mapping[str, Any] = NOTHING) -> Mapping[str, Any]:
-    """Return the result for one location. Commands are kept out of the message, where braces must be doubled."""
+    """Return the SARIF result for one location.
+
+    Commands are kept out of the message, because their braces would have to be doubled there.
+    """
     first = findings[0]
     names = dict.fromkeys(printable(finding.target) for finding in findings)
     objects = [{"fullyQualifiedName": name, "kind": "resource"} for name in names]

@@ -11,7 +11,10 @@ from simian_army.embedded.aws import CloudServer
 
 
 class Samples(ABC):
-    """Creates and modifies sample targets of one ``kind``. ``client`` returns a client whose calls are not recorded."""
+    """Creates and modifies sample targets of one ``kind``.
+
+    ``client`` returns an AWS client whose calls are not recorded.
+    """
 
     kind: ClassVar[str]
 
@@ -20,7 +23,7 @@ class Samples(ABC):
 
     @abstractmethod
     def make(self, name: str, tags: Mapping[str, str]) -> None:
-        """Create a resource with these tags that is ready for a fault."""
+        """Create a resource that has these tags and is ready for fault injection."""
 
     @abstractmethod
     def look(self) -> Mapping[str, Json]:
@@ -38,7 +41,7 @@ class Samples(ABC):
         """Delete the target, if it exists, and the resources that were created for it."""
 
     def marks(self) -> Sequence[tuple[str, str]]:
-        """Return the fault marks that are not stored in tags, in the format of ``World.marks``."""
+        """Return any fault marks that are stored outside tags, using the same format as ``World.marks``."""
         return ()
 
     def change(self, target: Target) -> None:  # noqa: B027 - optional for momentary faults

@@ -1,4 +1,4 @@
-"""FIS experiment templates, each with the resources that it targets and an alarm as its stop condition."""
+"""FIS experiment templates, each with its target resources and an alarm that serves as its stop condition."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class ExperimentTemplates(Samples):
     def create(self, tags: Mapping[str, str], steps: Mapping[str, tuple[Json, Json]], **more: Any) -> str:
         """Create a template from these ``(action, target)`` pairs and return its ID.
 
-        Each target is named after its action, and may be empty.
+        Each target is named after its action. If a target is empty, its action gets no target.
         """
         metric = {"Namespace": "Shop", "MetricName": "Errors", "Statistic": "Sum", "Period": 60, "EvaluationPeriods": 1}
         self.client("cloudwatch").put_metric_alarm(

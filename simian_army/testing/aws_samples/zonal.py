@@ -82,7 +82,10 @@ class BalancerSamples(ZonalSamples):
     service: ClassVar[str] = "elasticloadbalancing"
 
     def make(self, name: str, tags: Mapping[str, str], targets: Sequence[str] = (), kind: str = "application") -> None:
-        """Create a load balancer for ``targets``: instances, another load balancer or, by default, one IP per zone."""
+        """Create a load balancer that routes to ``targets``, which are instances or another load balancer.
+
+        By default, it routes to one IP address in each zone.
+        """
         api, protocol = self.client("elbv2"), {"Protocol": "HTTP" if kind == "application" else "TCP", "Port": 80}
         common = {"Name": name, **({"Tags": _listed(tags)} if tags else {})}
         subnets = [subnet["SubnetId"] for subnet in self.subnets]

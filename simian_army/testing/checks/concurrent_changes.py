@@ -49,10 +49,10 @@ def _expect_refused_when_gone(harness: FaultHarness) -> None:
         harness.kind().inject(fault, harness.mark(fault))
     except SimianError as error:
         refusal = error
-    expect(refusal is not None, "the target was deleted, but neither prepare nor inject raises an error")
+    expect(refusal is not None, "the target was deleted, but neither prepare nor inject raised an error")
     expect(
         not isinstance(refusal, Unknown),
-        f"the target was deleted, and inject raises Unknown instead of refusing: {refusal}",
+        f"the target was deleted, but inject raised Unknown instead of refusing: {refusal}",
     )
     expect_unchanged(before, harness.world.look(), "the target was deleted, but inject")
     harness.kind().observe(fault)

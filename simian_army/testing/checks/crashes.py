@@ -105,7 +105,7 @@ def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) ->
         changes = revert_errors(before, before, before, harness.world.look())
         changes += ["its mark is present"] if mark.run in harness.runs() else []
         refusal = f"{type(result).__name__} ({result})"
-        expect(not changes, f"{when}: inject raises {refusal}, which implies no change, but {'; '.join(changes[:3])}")
+        expect(not changes, f"{when}: inject raised {refusal}, which implies no change, but {'; '.join(changes[:3])}")
     if kind.reversible:
         harness.restored(fault, mark, before, when)
 
@@ -135,7 +135,7 @@ def _result_or_error(method: Callable[[], object], doing: str, watcher: CallWatc
     except TooManyCalls:
         raise Nonconformity(f"{doing}, {_failed_call(watcher)}: the fault kind retries indefinitely") from None
     except Exception as error:  # a fault kind may raise anything
-        message = f"the fault kind raises {type(error).__name__} ({error}), which is not a simian_army error"
+        message = f"the fault kind raised {type(error).__name__} ({error}), which is not a simian_army error"
         raise Nonconformity(f"{doing}, {_failed_call(watcher)}: {message}") from error
 
 

@@ -66,7 +66,7 @@ def check_permissions(harness: FaultHarness) -> None:
     declared = {tuple(permission) for permission in kind.permissions}
     _expect_none(used - always_granted - declared, "the fault uses permissions that `permissions` does not declare")
     if not FaultOptions.of(kind).run_tests:  # the suite only creates and deletes a test pod, and runs no tests on it
-        _expect_none(declared - always_granted - used, "`permissions` declares permissions that the fault never uses")
+        _expect_none(declared - always_granted - used, "`permissions` lists entries that the fault never uses")
     revert_permissions = FaultOptions.of(kind).revert_permissions
     if kind.reversible and revert_permissions is not None:
         declared_for_reverts = {tuple(permission) for permission in revert_permissions}
@@ -103,7 +103,10 @@ def _used_permissions(harness: FaultHarness) -> tuple[set[Permission], set[Permi
 
 
 def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark, Json]:
-    """Inject a fault, observe it and find it by its mark. Return the fault, its mark and the prior snapshot."""
+    """Inject a fault, observe it and find it by its mark.
+
+    Return the fault, its mark and a snapshot taken before the injection.
+    """
     fault, before = harness.prepared(target), harness.world.look()
     mark, kind = harness.mark(fault), harness.kind()
     FaultOptions.of(kind).warnings_for(fault)
@@ -117,7 +120,7 @@ def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark
 
 
 def _revert(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
-    """Revert the fault and return the index in ``world.asked()`` at which the revert began.
+    """Revert the fault and return the index in ``world.asked()`` of the revert's first request.
 
     The three ``_revert_*`` functions below also return this index.
     """

@@ -35,7 +35,7 @@ def check_write_ahead(harness: FaultHarness) -> None:
         genuine = [target.id for target, found_mark in found if found_mark is not None and found_mark.run == mark.run]
         expect(
             fault.target.id in genuine,
-            "after inject, no mark has a valid signature that names the target",
+            "after inject, no mark has a valid signature that covers the target",
         )
         known = fault if source == "record" else replace(fault, params={}, undo=dict(mark.undo))
         harness.restored(known, mark, before, f"using only the {source}")
@@ -105,9 +105,9 @@ def check_revert_without_inject(harness: FaultHarness) -> None:
     fault = harness.prepared()
     before, writes = harness.world.look(), harness.world.writes()
     result = harness.revert(fault, harness.mark(fault))
-    expect(result.holds, f"a revert without inject fails: {result.detail}")
-    expect(harness.world.writes() == writes, "a revert without inject writes to the platform")
-    expect_unchanged(before, harness.world.look(), "a revert without inject")
+    expect(result.holds, f"a revert with no prior inject fails: {result.detail}")
+    expect(harness.world.writes() == writes, "a revert with no prior inject writes to the platform")
+    expect_unchanged(before, harness.world.look(), "a revert with no prior inject")
 
 
 def check_revert_many(harness: FaultHarness) -> None:

@@ -20,7 +20,8 @@ def check_mark_lost(harness: FaultHarness) -> None:
         left = _left_after_success(harness)
     if left:
         warn(
-            f"{harness.kind().name}: its mark was removed and the revert reports success, but {', '.join(left[:5])}. "
+            f"{harness.kind().name}: after the fault's mark was removed, the revert reports success, "
+            f"but {', '.join(left[:5])}. "
             "If nothing else could have made the change, undo it even without the mark; otherwise return holds=False"
         )
 

@@ -86,8 +86,8 @@ def changed(base: Step, action: dict[str, Any] | None = None, **target: Any) -> 
         ([({"actionId": "aws:ssm:start-automation-execution"}, {})], {}, "has no target"),
         ([({"actionId": "aws:fis:wait", "parameters": MINUTE}, {})], {}, "only wait or check alarms"),
         ([stress("web", seconds=600)], {}, "could keep running after the experiment"),
-        ([stress("nobody")], {}, "target a selects no resources (ALL of 0)"),
-        ([stress("web", "PERCENT(30)")], {}, "target a selects no resources (PERCENT(30) of 3)"),
+        ([stress("nobody")], {}, "target a selects no resources (0 matched, and the selection mode is ALL)"),
+        ([stress("web", "PERCENT(30)")], {}, "no resources (3 matched, and the selection mode is PERCENT(30))"),
         (
             [step("ec2:reboot-instances", fis.INSTANCE, instance(AGENT))],
             {},
@@ -111,7 +111,7 @@ def test_the_longest_chain_of_actions_must_fit_into_the_hold(ask: Questions) -> 
     wait = {"actionId": "aws:fis:wait", "parameters": {"duration": "PT4M30S"}}, {}
     assert ask.denial(wait, stress("web")) == ""
     after = changed(stress("web"), {"startAfter": ["a"]})
-    assert "the template's actions take 5 min 30 s, but hold is 5 min" in ask.denial(wait, after)
+    assert "the template's actions take 5 min 30 s, but `hold` is 5 min" in ask.denial(wait, after)
 
 
 def test_a_template_that_skips_empty_targets_may_have_some(ask: Questions) -> None:
@@ -345,7 +345,7 @@ def test_a_template_cannot_get_around_the_opt_in_to_failovers(ask: Questions) ->
     reboot = step("rds:reboot-db-instances", fis.DB, arn("rds", "db:one"), forceFailover="true")
     make(ask.world, CACHE, "x", OPTED_IN)
     cache = step("elasticache:replicationgroup-interrupt-az-power", fis.CACHE, arn("elasticache", "replicationgroup:x"))
-    assert "did not opt in to failovers: its owner must tag it simian-army/chaos.db-failover" in ask.denial(failover)
+    assert "opt in to failovers: its owner must tag it with simian-army/chaos.db-failover" in ask.denial(failover)
     assert "its owner must tag its cluster" in ask.denial(reboot)
     assert "did not opt in to failovers" in ask.denial(cache)
     rds.add_tags_to_resource(ResourceName=arn("rds", "cluster:orders"), Tags=pairs(FAILOVER))

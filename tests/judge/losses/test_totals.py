@@ -177,7 +177,9 @@ def test_a_metric_that_is_new_or_had_no_data_says_how_far_back_it_is_known() -> 
         ("", "missing"),
     ]
     assert "earlier changes are unknown" in loss(last).reason
-    assert losses(last).notes == ("new or incomplete metrics cannot be traced back to v0: latency, cpu, queue",)
+    assert losses(last).notes == (
+        "these metrics are new or have gaps, so they cannot be compared with v0: latency, cpu, queue",
+    )
 
 
 def test_ratios_and_amounts_are_not_mixed() -> None:

@@ -102,7 +102,7 @@ def test_a_risk_is_refused_until_it_is_accepted_and_then_a_warning(
     world: World, aws: Aws, *, sample: str, name: str, fields: dict[str, Any], risk: str
 ) -> None:
     make(world, sample).show(name, **fields)
-    with pytest.raises(Refused, match=rf"set accept: \[{risk}\]") as refusal:
+    with pytest.raises(Refused, match=rf"set `accept: \[{risk}\]") as refusal:
         prepared(aws, sample)
     assert DbFailover(aws).warnings(prepared(aws, sample, accept=[risk]))[0] in str(refusal.value)
 
@@ -180,8 +180,8 @@ def test_the_event_of_an_instance_is_proof_before_its_new_zone_shows(world: Worl
     inject(aws, fault := prepared(aws, INSTANCE))
     assert [(seen.holds, seen.detail) for seen in (observe(aws, fault) for _ in range(3))] == [
         (False, "the writer is still in eu-west-1a, and the instance is rebooting"),
-        (True, "AWS reports that the standby has taken over from eu-west-1a"),
-        (True, "the standby in eu-west-1b has taken over from eu-west-1a"),
+        (True, "AWS reports that the standby has taken over from the writer in eu-west-1a"),
+        (True, "the standby in eu-west-1b has taken over from the writer in eu-west-1a"),
     ]
 
 

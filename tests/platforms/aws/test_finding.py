@@ -91,7 +91,7 @@ def test_targets_are_selected_by_tag_name_and_zone(world: World) -> None:
             assert {target.name for target in aws.find(selector)} == expected, selector
         for selector, words in (
             (Selector("instance", fields=(("group", "web"),)), "use group="),
-            (Selector("asg", fields=(("group", f"{HOME}/{NORTH}/Tag/a"),)), "only supported for instances"),
+            (Selector("asg", fields=(("group", f"{HOME}/{NORTH}/Tag/a"),)), "supported only for instances"),
             (Selector("instance", fields=(("group", f"999999999999/{NORTH}/Tag/a"),)), "account 999999999999"),
         ):
             with pytest.raises(PlatformError, match=words):

@@ -37,7 +37,7 @@ def test_members_in_service_count_and_others_are_changing(world: World) -> None:
         assert f"{second.name} is Standby" in found.moving
         assert second.id not in found.up
         scaling.suspend_processes(AutoScalingGroupName="web", ScalingProcesses=["Launch"])
-        assert "the group cannot launch instances, because Launch is suspended" in aws.health(first).moving
+        assert "the group cannot launch instances, because its Launch process is suspended" in aws.health(first).moving
 
 
 def test_instances_with_the_same_group_tag_are_counted_while_they_run(world: World) -> None:

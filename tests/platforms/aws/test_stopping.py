@@ -26,7 +26,7 @@ def test_an_instance_whose_volume_has_a_key_of_the_customer_is_refused(world: Wo
     plain, encrypted = world.start(), world.start(BlockDeviceMappings=[volume])
     with world.connected() as aws:
         assert InstanceStop(aws).prepare(Fault("instance-stop", named(aws, plain))) == {"state": "running"}
-        with pytest.raises(Refused, match="add customer-key to the accept parameter"):
+        with pytest.raises(Refused, match="add customer-key to the `accept` parameter"):
             InstanceStop(aws).prepare(Fault("instance-stop", named(aws, encrypted)))
         assert aws.has_instance_store(named(aws, plain), "m5d.large")
         requests = len(world.server.asked)

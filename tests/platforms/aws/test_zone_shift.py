@@ -75,7 +75,7 @@ def refusal(aws: Aws, name: str = "shop", kind: str = "load-balancer", **params:
 
 def test_a_zone_is_named_by_its_name_or_its_id(world: ZonalWorld, aws: Aws) -> None:
     assert prepared(aws, zone="eu-west-1a").undo == prepared(aws, zone=A).undo == {"zone": A}
-    assert f"it is not in eu-west-1d; its zones are eu-west-1b ({B}), eu-west-1c" in refusal(aws, zone="eu-west-1d")
+    assert f"is not in zone eu-west-1d; its zones are eu-west-1b ({B}), eu-west-1c" in refusal(aws, zone="eu-west-1d")
 
 
 def test_without_a_name_each_zone_has_its_turn(world: ZonalWorld, aws: Aws) -> None:
@@ -99,7 +99,7 @@ def test_of_shifts_that_began_at_once_in_different_zones_none_stays(world: Zonal
     other = world.arc.add(ELSEWHERE, A, comment)
     assert ZoneShift(aws).ends_because(fault) == ""
     other["awayFrom"] = B
-    assert ZoneShift(aws).ends_because(fault).startswith(f"another zone-shift is shifting away from {B}")
+    assert ZoneShift(aws).ends_because(fault).startswith(f"another zone-shift is moving traffic away from {B}")
 
 
 def test_a_zone_is_left_only_if_the_others_can_take_over(world: ZonalWorld, aws: Aws) -> None:
@@ -169,7 +169,7 @@ def test_only_healthy_targets_count(world: ZonalWorld, aws: Aws, states: list[st
 
 def test_a_target_in_an_unknown_zone_is_a_reason_to_refuse(world: ZonalWorld, aws: Aws) -> None:
     del world.targets.zones["10.0.2.1"]
-    assert "AWS does not report the zone of every target" in refusal(aws)
+    assert "AWS reports no zone for some targets" in refusal(aws)
 
 
 def test_a_hold_under_a_minute_is_refused(world: ZonalWorld, aws: Aws) -> None:
@@ -204,8 +204,8 @@ def test_a_group_must_be_whole_and_have_no_nodes(world: ZonalWorld, aws: Aws) ->
 
 def test_a_cluster_needs_the_word_of_its_owner_and_of_the_fleet(world: ZonalWorld, aws: Aws) -> None:
     world.clusters.make("prod", OPTED_IN)
-    assert "must include all_pods_of: [prod]" in refusal(aws, "prod", "eks-cluster")
-    assert "must include all_pods_of: [prod]" in refusal(aws, "prod", "eks-cluster", all_pods_of=["test"])
+    assert "must include `all_pods_of: [prod]`" in refusal(aws, "prod", "eks-cluster")
+    assert "must include `all_pods_of: [prod]`" in refusal(aws, "prod", "eks-cluster", all_pods_of=["test"])
     fault = prepared(aws, "prod", "eks-cluster", all_pods_of=["prod"])
     assert "even if they did not opt in" in ZoneShift(aws).warnings(fault)[0]
     world.clusters.tag(fault.target, {"simian-army/chaos.zone-shift": None})

@@ -52,7 +52,7 @@ def test_a_plugin_is_told_about_the_cluster(tmp_path: Path) -> None:
         (f"echo '{ANSWER % 'v2'}'", {}, "its output uses v2 instead of client.authentication.k8s.io/v1"),
         (f"echo '{ANSWER % API}' | sed s/token/user/", {}, "neither a token nor a certificate"),
         ("", {"command": "no-such-program", "install_hint": "Get it from us."}, "is not installed. Get it from us."),
-        ("", {"interactive_mode": "Always"}, "needs an interactive terminal, but there is none"),
+        ("", {"interactive_mode": "Always"}, "needs an interactive terminal, but none is available"),
     ],
 )
 def test_a_plugin_that_fails_says_why(script: str, options: dict[str, Any], words: str, tmp_path: Path) -> None:

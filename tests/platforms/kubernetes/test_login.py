@@ -76,7 +76,7 @@ def test_passwords_and_auth_providers_are_left_to_the_official_client(use: Use) 
             cluster.identities()
         assert server.requests[0].headers["authorization"] == "Basic YW5uOnNlY3JldA=="
         with pytest.raises(
-            PlatformError, match=r"context 'shop': oidc \(auth-provider\) returned no credentials: log in"
+            PlatformError, match=r"context 'shop': oidc \(auth-provider\) returned no credentials; log in"
         ):
             use(server.url, {"auth-provider": {"name": "oidc", "config": {"id-token": "expired"}}})
 
@@ -99,7 +99,7 @@ def test_impersonation_is_sent_with_every_request(use: Use) -> None:
 
 def test_a_token_that_no_header_can_hold_is_never_shown(use: Use) -> None:
     with serving(lambda _: ANSWER) as server, closing(use(server.url, {"token": "secret\nvalue"})) as cluster:
-        with pytest.raises(PlatformError, match="the credentials of this context cannot be sent") as caught:
+        with pytest.raises(PlatformError, match="this context's credentials are not valid") as caught:
             cluster.identities()
     assert "secret" not in str(caught.value)
     assert caught.value.__suppress_context__, "a traceback would show the token"
@@ -127,7 +127,7 @@ def test_a_cluster_that_is_not_named_exactly_is_a_mistake(use: Use) -> None:
     use("http://127.0.0.1", {}).close()
     for settings, words in (
         (ClusterSettings(context="nope"), r"there is no context 'nope' in .*config; known: shop"),
-        (ClusterSettings(context="in-cluster"), r"in-cluster cannot be used.*run in a pod"),
+        (ClusterSettings(context="in-cluster"), r"`in-cluster` context cannot be used.*run in a pod"),
         (ClusterSettings(), "set the context"),
         (ClusterSettings(url="http://127.0.0.1", context="shop"), "set the context"),
     ):

@@ -138,9 +138,9 @@ TOXIC: dict[str, Any] = {"type": "latency", "attributes": {"latency": 5}}
         ({"attributes": {"latency": -1}}, "latency is -1; use a whole number of milliseconds from 0 to 60000"),
         ({"attributes": {"latency": 1.5}}, "latency is 1.5"),
         ({"attributes": {"delay": 5}}, "a latency toxic has no attribute delay; known: latency, jitter"),
-        ({"attributes": [5]}, "a mapping of latency, jitter"),
+        ({"attributes": [5]}, "allowed keys: latency, jitter"),
         ({"name": "x"}, "unknown toxic field name"),
-        ({"type": "slicer", "attributes": {}}, "average_size must be greater than size_variation"),
+        ({"type": "slicer", "attributes": {}}, "`average_size` must be greater than `size_variation`"),
     ],
 )
 def test_a_toxic_that_makes_no_sense_is_refused(change: dict[str, Any], words: str) -> None:

@@ -78,7 +78,7 @@ def test_the_check_reports_a_selector_that_finds_nothing() -> None:
     with ToxiServer() as server, connected(server.url) as toxiproxy:
         for selector, words in (
             (Selector("pod"), "unknown target kind 'pod'; valid kinds: proxy"),
-            (Selector("proxy", labels="a=b"), "proxies have no labels: select by names"),
+            (Selector("proxy", labels="a=b"), "proxies have no labels; select proxies by name"),
             (Selector("proxy", scopes=("elsewhere:*",)), "no endpoint matches elsewhere:*; configured: 127.0.0.1:"),
         ):
             answers, selects = toxiproxy.check([], [selector])

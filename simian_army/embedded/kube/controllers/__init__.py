@@ -1,1 +1,1 @@
-"""The controllers of the embedded Kubernetes: they replace pods and update status."""
+"""The embedded cluster's controllers, which replace pods and update the status of objects."""

@@ -1,4 +1,4 @@
-"""Controllers of the embedded Kubernetes that update EndpointSlices and the status of PodDisruptionBudgets."""
+"""Embedded Kubernetes controllers that update EndpointSlices and the status of PodDisruptionBudgets."""
 
 from __future__ import annotations
 

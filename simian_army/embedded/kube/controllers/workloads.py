@@ -1,4 +1,4 @@
-"""Controllers of the embedded Kubernetes that create and delete the pods of workloads, such as Deployments and Jobs."""
+"""Embedded Kubernetes controllers that create and delete pods for workloads such as Deployments and Jobs."""
 
 from __future__ import annotations
 
@@ -74,7 +74,10 @@ def deployment(cluster: Cluster, key: Key, startup: float) -> float:
 
 
 def _with_availability(obj: Json) -> Json:
-    """Return a Deployment with its Available condition set. Up to a quarter of its pods may be unavailable."""
+    """Return a Deployment with its Available condition set.
+
+    The condition is true if at most a quarter of its pods are unavailable.
+    """
     wanted, status = int(spec_of(obj).get("replicas", 1)), obj["status"]
     available = {"type": "Available", "status": str(status["availableReplicas"] >= wanted - wanted // 4)}
     others = [condition for condition in status.get("conditions") or () if condition["type"] != "Available"]
@@ -145,7 +148,7 @@ def daemonset(cluster: Cluster, key: Key, startup: float) -> float:
 
 
 def job(cluster: Cluster, key: Key, startup: float) -> float:
-    """Reconcile a Job: run the number of pods that ``parallelism`` specifies. In this cluster, they never complete."""
+    """Reconcile a Job: run as many pods as ``parallelism`` specifies. The simulated pods never complete."""
     del startup
     owner = cluster.get(JOB, key.namespace, key.name)
     pods = [pod for pod in _alive(cluster, owner) if not finished(pod)]

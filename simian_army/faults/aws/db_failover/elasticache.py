@@ -1,7 +1,7 @@
 """Fail over one shard of an ElastiCache replication group.
 
 AWS may report the group as available throughout a failover, and does not identify the primary in cluster mode. The
-group's ElastiCache events are therefore the best evidence.
+group's ElastiCache events are therefore the best evidence that a failover happened.
 """
 
 from __future__ import annotations
@@ -131,8 +131,8 @@ class CacheFailover(Failover):
         latest = last(events, _TESTED, _RECOVERING, _PROMOTED, *_RECOVERED)
         if latest and not last([latest], *_RECOVERED) and now - latest.at < LONGEST_REPLACEMENT:
             raise self.refusal(
-                f"a failover is in progress; AWS reported at {latest.at:%H:%M} UTC: "
-                f"{latest.message.rstrip('.')}; wait until the old primary is replaced"
+                f"a failover is in progress (AWS event at {latest.at:%H:%M} UTC: "
+                f"{latest.message.rstrip('.')}); wait until the old primary has been replaced"
             )
 
     def _expect_quota(self, events: Sequence[Event]) -> None:

@@ -34,7 +34,7 @@ class Event(Value):
 
 
 class FailoverPlan(Value):
-    """The target's state before a failover, which becomes the undo data, and a description of each risk found."""
+    """The target's state before a failover (stored as the undo data), and a description of each risk found."""
 
     before: Json
     risks: Mapping[str, str]
@@ -76,7 +76,7 @@ class Failover(ABC):
         """Return the risks from parameter changes that are pending a reboot, and from scheduled maintenance."""
         risks = {}
         if names := ", ".join(restarts):
-            risks[PARAMETERS] = f"the failover may apply parameter changes that are waiting for {names} to reboot"
+            risks[PARAMETERS] = f"the failover may apply parameter changes that are pending a reboot of {names}"
         if work := ", ".join(dict.fromkeys(maintenance)):
             risks[MAINTENANCE] = f"maintenance is pending ({work}) and may begin during the failover"
         return risks

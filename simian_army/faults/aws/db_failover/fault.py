@@ -73,7 +73,7 @@ class DbFailover(MomentaryFault):
         plan = failover.plan(obj, self.clock.now())
         if refused := sorted(plan.risks.keys() - failover.params["accept"]):
             reasons, accept = "; ".join(plan.risks[risk] for risk in refused), ", ".join(sorted(plan.risks))
-            raise failover.refusal(f"{reasons}; to allow this, set accept: [{accept}] in the fault's params")
+            raise failover.refusal(f"{reasons}; to allow this, set `accept: [{accept}]` in the fault's `params`")
         return {**plan.before, "accepted": list(plan.risks.values())}
 
     def warnings(self, fault: Fault) -> Sequence[str]:

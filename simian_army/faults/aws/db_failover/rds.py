@@ -59,9 +59,9 @@ class _RdsFailover(Failover):
         return self.events("rds", start, SourceType=source_type, SourceIdentifier=self.target.name)
 
     def _unchanged(self, events: Sequence[Event], writer: str, state: str, *, is_at_rest: bool) -> Evidence:
-        """Return evidence that the writer instance is unchanged: AWS has abandoned the failover or not finished it.
+        """Return evidence that the writer is unchanged, because AWS has abandoned the failover or not yet finished it.
 
-        ``writer`` and ``state`` are parts of the message. They describe the writer and the database's state.
+        ``writer`` and ``state`` describe the writer instance and the database's state in the evidence's message.
         """
         if given_up := last(events, *_GIVEN_UP):
             return Evidence(holds=False, detail=f"{writer}, and AWS reports: {given_up.message.rstrip('.')}")
@@ -113,7 +113,7 @@ class ClusterFailover(_RdsFailover):
     def plan(self, obj: Json, now: datetime) -> FailoverPlan:
         members = obj["Members"]
         if obj.get("EngineMode") == "serverless":
-            raise self.refusal("Aurora Serverless v1 has no reader to promote; remove its opt-in tag")
+            raise self.refusal("Aurora Serverless v1 has no reader to promote; remove the cluster's opt-in tag")
         self.expect_available([("the cluster", obj.get("Status")), *((m["name"], m["status"]) for m in members)])
         writers = [member for member in members if member["writer"]]
         self._expect_no_replica(obj)
@@ -124,7 +124,7 @@ class ClusterFailover(_RdsFailover):
         self._expect_no_blue_green(obj)
         risks = self._risks(obj)
         if name := obj.get("GlobalClusterIdentifier"):
-            risks[GLOBAL] = f"the cluster is in the global database {name}, whose readers in other regions restart too"
+            risks[GLOBAL] = f"the cluster is in the global database {name}, whose readers in other regions also restart"
         if other := next((each for each in successors if each["class"] != writer["class"]), None):
             risks[OTHER_CLASS] = (
                 f"{other['name']} ({other['class']}) may take over from {writer['name']} ({writer['class']}), "
@@ -172,7 +172,7 @@ class InstanceFailover(_RdsFailover):
 
     def plan(self, obj: Json, now: datetime) -> FailoverPlan:
         if str(obj.get("Engine")).startswith("custom-"):
-            raise self.refusal("RDS Custom does not support forced failovers; remove its opt-in tag")
+            raise self.refusal("RDS Custom does not support forced failovers; remove the instance's opt-in tag")
         self._expect_no_replica(obj)
         if obj.get("MultiAZ") is not True:
             raise self.refusal("the instance has no standby to promote; enable Multi-AZ")
@@ -182,7 +182,7 @@ class InstanceFailover(_RdsFailover):
         events = self._events("db-instance", now - _RECENT)
         if (earlier := last(events, "failover")) and now - earlier.at < REST:
             raise self.refusal(
-                f"AWS reported a failover less than {span(REST)} ago, and would abandon a new failover this soon; "
+                f"AWS reported a failover less than {span(REST)} ago, and would abandon another one started so soon; "
                 f"wait until {earlier.at + REST:%H:%M} UTC"
             )
         self._expect_no_blue_green(obj)
@@ -200,8 +200,8 @@ class InstanceFailover(_RdsFailover):
             return GONE
         zone, status = obj["Members"][0]["zone"], obj.get("DBInstanceStatus")
         if zone and old and zone != old:
-            return Evidence(holds=True, detail=f"the standby in {zone} has taken over from {old}")
+            return Evidence(holds=True, detail=f"the standby in {zone} has taken over from the writer in {old}")
         if last(events, *_COMPLETED):  # AWS shows the new zone minutes later
-            return Evidence(holds=True, detail=f"AWS reports that the standby has taken over from {old}")
+            return Evidence(holds=True, detail=f"AWS reports that the standby has taken over from the writer in {old}")
         detail = f"the writer is still in {old}"
         return self._unchanged(events, detail, f"the instance is {status}", is_at_rest=status == "available")

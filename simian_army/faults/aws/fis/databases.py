@@ -1,7 +1,8 @@
 """Apply the checks of ``db-failover`` to the databases and caches that an experiment targets.
 
-FIS reports an RDS action as complete as soon as RDS accepts the request, but the failover starts later or not at all.
-This module therefore records the writer before the experiment starts, and checks afterwards that it has changed.
+FIS reports an RDS action as complete as soon as RDS accepts the request, but the failover starts later, or may never
+start. This module therefore records the writer before the experiment starts, and checks afterwards that the writer has
+changed.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ def _plan(port: AwsPort, target: Target, now: datetime) -> Json:
     plan = failover.plan(obj, now)
     if plan.risks:
         risks = "; ".join(plan.risks.values())
-        advice = "to accept this risk, use db-failover instead of fis, and set its accept parameter"
+        advice = "to accept this risk, use the db-failover fault with its `accept` parameter instead of fis"
         raise failover.refusal(f"{risks}; {advice}")
     return plan.before
 

@@ -82,7 +82,7 @@ class Experiment(Value):
         return chosen
 
     def ending(self, deadline: datetime | None = None) -> tuple[str, str]:
-        """Return how the experiment ended, as an ``Evidence.ending`` value and a suffix for the message.
+        """Return how the experiment ended, as an ``Evidence.ending`` value and a suffix for the evidence's message.
 
         Both are empty while the experiment is running.
 

@@ -48,6 +48,7 @@ class _Start(Struct):
 class Fis(Value):
     """Run an AWS Fault Injection Service (FIS) experiment template. The revert stops the experiment.
 
+    - Takes effect once FIS has selected its resources and started the experiment, within 75 s.
     - The template, and everything that it could affect, must opt in.
     - The template needs a stop condition, and must not run longer than the fault's duration (`hold`).
     - Irreversible actions need `safety.allow_irreversible: [fis]`. See [FIS
@@ -69,7 +70,7 @@ class Fis(Value):
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
         "checked": "the concatenated short hashes of the resources that FIS may select",
-        "databases": "for each database that FIS may select, its writer before the experiment; omitted if none",
+        "databases": "the original writer of each database that FIS may select; omitted if there are no databases",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -124,7 +125,7 @@ class Fis(Value):
     def irreversible_because(self, fault: Fault) -> str:
         """Describe the experiment's permanent effects; empty if it has none.
 
-        A template that comes from a list request does not include its actions, so it is checked again later.
+        FIS omits the actions when it lists templates, so a template from a listing is checked again later.
         """
         if fis.DEFINITION not in fault.target.facts:
             return ""
@@ -156,7 +157,7 @@ class Fis(Value):
             yield "a target subnet contains a database or cache, whose standby and recovery are not checked"
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
-            yield "the injected API errors affect every user of the role, but only the role's own opt-in is checked"
+            yield "the injected API errors affect everything that uses the role, but only the role's own opt-in is checked"
         if fis.FUNCTION in types:
             yield "the experiment has no effect on functions without the FIS Lambda extension"
 
@@ -250,7 +251,7 @@ class Fis(Value):
         arns = [arn for each in chosen.values() for arn in each]
         wrong = [one_line(arn, 200) or "a resource without an ARN" for arn in arns if _short_hash(arn) not in known]
         if wrong:
-            return f"FIS selected {join_first(wrong, _NAMED)}, which was not checked before the start"
+            return f"FIS selected {join_first(wrong, _NAMED)}, which the safety checks did not cover"
         if experiment.status in STARTING:
             return ""
         unnamed = sorted({name for each in template.actions.values() for name in each.targets.values()} - {*chosen})
@@ -262,7 +263,7 @@ class Fis(Value):
     def _is_loss_unnoticed(self, fault: Fault, experiment: Experiment, chosen: Mapping[str, Sequence[str]]) -> bool:
         """Return whether an Auto Scaling group still reports an instance as healthy after the experiment took it down.
 
-        Until the group notices the loss, it would wrongly appear to have recovered.
+        Until Auto Scaling detects the loss, the group would wrongly appear to have recovered.
         """
         actions = experiment.template.actions.values() if experiment.template else ()
         names = {name for action in actions if action.ends_instances for name in action.targets.values()}
@@ -340,8 +341,8 @@ _HASH = 8  # characters
 def _reboots_instances(experiment: Experiment) -> bool:
     """Return whether the experiment reboots instances, in which case the fault must stay active until its deadline.
 
-    FIS only requests the reboot, and EC2 reports the instance as running throughout, so only the steady-state
-    checks can show its effect.
+    FIS merely requests the reboot, and EC2 reports the instance as running throughout. Only the steady-state checks can
+    therefore show the reboot's effect.
     """
     template = experiment.template
     return template is not None and any(action.action_id == REBOOT for action in template.actions.values())

@@ -41,7 +41,7 @@ def _of_action(action: Action, template: Template) -> Iterator[str]:
     if not action.is_passive and not (action.targets and template.targets.keys() >= {*action.targets.values()}):
         yield (
             "has no target, so the resources that it affects cannot be checked: run this template directly in FIS, "
-            "or use db-failover if it fails over a database or cache"
+            "or use db-failover to fail over a database or cache"
         )
     if action.action_id == REBOOT_DB and action.parameters.get("forceFailover", "").lower() != "true":
         yield "causes an outage without a failover: set forceFailover to true, or use aws:rds:failover-db-cluster"
@@ -57,7 +57,7 @@ def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
     elif target.resource_type == fis.ROLE and not target.resource_arns:
         yield "selects IAM roles by tag, so the roles cannot be checked: list them in resourceArns"
     elif not target.is_bounded:
-        how = f"add {fis.OPT_IN_TAGS[0]}=enabled to its resourceTags, or list resourceArns"
+        how = f"add {fis.OPT_IN_TAGS[0]}=enabled to its resourceTags, or list the resources in resourceArns"
         yield f"could select resources that did not opt in: {how}"
     for arn in target.resource_arns:
         if arn.split(":")[3:5] not in ([region, account], ["", account]):
@@ -70,8 +70,8 @@ def of_length(template: Template, hold: timedelta) -> Iterator[str]:
     If the agent crashed, such an experiment would keep running past the fault's deadline.
     """
     if template.length > hold:
-        lengths = f"the template's actions take {span(template.length)}, but hold is {span(hold)}"
-        yield f"{lengths}: make hold a minute longer than the actions take, or shorten the actions"
+        lengths = f"the template's actions take {span(template.length)}, but `hold` is {span(hold)}"
+        yield f"{lengths}: set `hold` to a minute more than the actions take, or shorten them"
 
 
 def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
@@ -87,7 +87,10 @@ def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
             yield f"{about} matches cluster members ({join_first(members, 3)}): use aws:rds:failover-db-cluster instead"
         if not (target.resource_arns or target.most_chosen(len(found)) or (template.may_skip and others)):
             mode = one_line(target.selection_mode, 64)
-            yield f"{about} selects no resources ({mode} of {len(found)}): check its tags, filters and selection mode"
+            yield (
+                f"{about} selects no resources ({len(found)} matched, and the selection mode is {mode}): "
+                "check its tags, filters and selection mode"
+            )
     if (count := len(candidates(others))) > MOST_CANDIDATES:
         yield f"FIS could select from {count} resources, but the limit is {MOST_CANDIDATES}: narrow the targets"
     for other in others:
@@ -106,7 +109,7 @@ def _of_resource(other: Target) -> Iterator[str]:
     values = [(owner.labels or {} if owner else other.labels).get(FAILOVER), other.labels.get(FAILOVER, "enabled")]
     if other.facts.get(fis.IS_DATABASE) and values != ["enabled", "enabled"]:
         tags = f"{FAILOVER}=enabled and {fis.OPT_IN_TAGS[1]}=enabled"
-        yield f"which did not opt in to failovers: its owner must tag {'its cluster' if owner else 'it'} {tags}"
+        yield f"which did not opt in to failovers: its owner must tag {'its cluster' if owner else 'it'} with {tags}"
 
 
 def of_account(template: Template, region: AwsRegion) -> Iterator[str]:

@@ -28,13 +28,16 @@ _OUTSIDE_THE_VPC = "all"
 
 # Such nodes fail their health checks by design, and ELB reports them exactly like broken ones.
 _LOCAL_TRAFFIC = (
-    ". If this is a Kubernetes Service with externalTrafficPolicy: Local, nodes without a pod are never healthy: "
-    "use IP targets instead"
+    ". If the load balancer belongs to a Kubernetes Service with `externalTrafficPolicy: Local`, nodes that run none "
+    "of the Service's pods are never healthy, so use IP targets instead"
 )
 
 
 class Members(Value):
-    """Interchangeable instances, nodes or targets. ``what`` names them in messages; ``by_zone`` has their counts."""
+    """A set of interchangeable instances, nodes or load balancer targets.
+
+    ``what`` names the set in messages, and ``by_zone`` holds the number of members in each zone.
+    """
 
     what: str
     by_zone: Mapping[str, int]
@@ -46,7 +49,7 @@ class Members(Value):
 
 
 def read_members(region: AwsRegion, target: Target, obj: Json) -> list[Members]:
-    """Return the target's members. A load balancer has one set for each target group that is not empty.
+    """Return the target's members. A load balancer has one set of members for each non-empty target group.
 
     Raises:
         Refused: some members are missing or unhealthy, or a shift cannot work on this target.
@@ -63,7 +66,7 @@ def _instances(target: Target, group: Json) -> Members:
         raise Refused(f"{target}: each of its instances is {refusal}")
     weights, wanted = facts.weights(group), group.get("DesiredCapacity") or 0
     if (serving := sum(weights.values())) < wanted:
-        raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait until all are")
+        raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait until they all are")
     zones = [each.get("AvailabilityZone") for each in group.get("Instances") or () if each.get("InstanceId") in weights]
     return Members("instances in service", Counter(zones))
 
@@ -90,7 +93,7 @@ def _targets(region: AwsRegion, target: Target, balancer: Json) -> Iterator[Memb
             continue
         zones = _zones_of_targets(region, group, [each for each in targets if state_of(each) == HEALTHY])
         if None in zones:
-            raise Refused(f"{target}: AWS does not report the zone of every target in {name}; try again later")
+            raise Refused(f"{target}: AWS reports no zone for some targets in {name}; try again later")
         yield Members(
             f"healthy targets of {name}", Counter(zone for zone in zones if zone and zone != _OUTSIDE_THE_VPC)
         )

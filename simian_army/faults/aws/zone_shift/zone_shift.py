@@ -32,8 +32,8 @@ _ZONE = r"[a-z]+(-[a-z]+)+-\d+[a-z]|[a-z]+\d+-az\d+"
 _EFFECTS = {
     LoadBalancers.kind: "no new requests go to {zone}, which has {there} of the {total} healthy targets",
     EksClusters.kind: (
-        "pods in {zone} ({there} of {total} nodes) get no requests, even if they did not opt in, and no new pods start "
-        "there; EKS may take minutes to apply the shift and to undo it"
+        "pods in {zone}, which has {there} of the {total} nodes, get no requests even if they did not opt in, and no "
+        "new pods start there; EKS may take minutes to apply the shift and to undo it"
     ),
     "asg": (
         "the group stops scaling in and launches no instances in {zone}; the instances there ({there} of {total}) "
@@ -47,7 +47,8 @@ class ZoneShift(Value):
 
     - Takes effect once ARC has applied the shift. `hold` must be at least a minute.
     - Denied or ended if anyone else shifts a resource in the account and region.
-    - Zonal shift must be enabled, all members must be healthy, and some members must be in other zones.
+    - Zonal shift must be enabled, some members must be in other zones, and all members must be healthy. The health of
+      EKS nodes is not checked.
     - On an EKS cluster, the pods' opt-in is not checked. See [who must opt in](../guides/aws.md#eks-clusters).
     """
 
@@ -68,12 +69,12 @@ class ZoneShift(Value):
         "zone": Param(
             str,
             "zone name or ID; by default, the zone that another `zone-shift` is already shifting, if any; otherwise "
-            "the zones take turns",
+            "each zone is chosen in turn",
             example="eu-west-1a",
         ),
         "max_percent": Param(
             int,
-            "maximum share of the resource's healthy targets, instances or nodes that may be in the zone",
+            "maximum share of the instances, nodes or each target group's healthy targets that may be in the zone",
             default=50,
             least=1,
             most=100,
@@ -85,7 +86,7 @@ class ZoneShift(Value):
             example=["shop"],
         ),
     }
-    undo: ClassVar[Mapping[str, str]] = {"zone": "the zone ID; the shift is identified by its comment"}
+    undo: ClassVar[Mapping[str, str]] = {"zone": "the zone ID; the revert finds the shift by its comment"}
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
         ("ec2:DescribeAvailabilityZones",),
@@ -102,7 +103,7 @@ class ZoneShift(Value):
 
     @classmethod
     def check_params(cls, fault: Fault) -> None:
-        """Refuse a value that is not a zone name or ID, such as a region."""
+        """Refuse a ``zone`` parameter that is not a zone name or ID (for example, a region name)."""
         zone = read_params(fault, cls.params)["zone"]
         if zone is not None and not re.fullmatch(_ZONE, zone):
             raise Refused(f"zone {quoted(zone)} is not a zone name (such as eu-west-1a) or ID (such as euw1-az1)")
@@ -128,7 +129,7 @@ class ZoneShift(Value):
             raise Refused(f"{target}: zonal shift is not enabled; enable it with `{_enabling(target)}`")
         zones = read_zones(region, managed.get("appliedWeights") or ())
         if not zones:
-            raise Refused(f"{target}: ARC does not list any zones for it; try again later")
+            raise Refused(f"{target}: ARC does not list any zones for this resource; try again later")
         shifts = active_shifts(region)
         choice = ZoneChoice(target, zones, read_members(region, target, obj), params["max_percent"])
         wanted = params["zone"] or next((shift.zone for shift in shifts if shift.mark), "")
@@ -170,15 +171,15 @@ class ZoneShift(Value):
             return Evidence(holds=False, detail=f"ARC does not list this fault's zonal shift away from {zone}")
         (name, status), weight = ours, (managed.get("appliedWeights") or {}).get(zone)
         if status != "APPLIED":
-            return Evidence(holds=False, detail=f"ARC has not applied the zonal shift {name}: {status}")
+            return Evidence(holds=False, detail=f"ARC has not applied the zonal shift {name} (status: {status})")
         if weight:
             return Evidence(holds=False, detail=f"ARC still routes traffic to {zone}", under_way=True)
         return Evidence(holds=True, detail=f"ARC shifted traffic away from {zone} (zonal shift {name})")
 
     def ends_because(self, fault: Fault) -> str:
-        """Return why the fault must end early because of another zonal shift; empty if there is none.
+        """Describe another zonal shift that requires this fault to end early; empty if there is none.
 
-        Our shift would override an autoshift, and so keep traffic in the impaired zone.
+        For example, our shift would override an AWS autoshift and keep traffic in the zone that AWS considers impaired.
         """
         region = self.port.region(fault.target)
         shifts = active_shifts(region)
@@ -201,7 +202,7 @@ class ZoneShift(Value):
     def _shifts_of(self, target: Target) -> list[Shift]:
         """Return the target's active zonal shifts, falling back to ``GetManagedResource`` if listing them fails.
 
-        The fallback matters because a failing list request may be the very reason for the revert.
+        The revert cannot rely on the list request, because a failure of that request may be what ended the fault.
         """
         try:
             return [shift for shift in active_shifts(self.port.region(target)) if shift.resource == target.id]
@@ -256,7 +257,7 @@ def _second_zone(zone: str, shifts: Sequence[Shift]) -> str:
     Two faults that start at the same time cannot detect each other, so this check is repeated during the fault.
     """
     other = next((shift.zone for shift in shifts if shift.mark and shift.zone != zone), "")
-    return other and f"another {FAULT} is shifting away from {other}, and only one zone can be shifted at a time"
+    return other and f"another {FAULT} is moving traffic away from {other}, and only one zone can be shifted at a time"
 
 
 def _zone(fault: Fault) -> str:
@@ -269,9 +270,9 @@ def _expect_consent_for_pods(target: Target, cluster: Json, accepted: Sequence[s
     if cluster["Tags"].get(CLUSTER_OPT_IN) != "enabled":
         tag = aws_fields(**{CLUSTER_OPT_IN: "enabled"})
         command = aws("eks tag-resource --region {} --resource-arn {} --tags {}", _region(target), target.id, tag)
-        missing.append(f"the cluster's owner must opt in all pods with `{command}`")
+        missing.append(f"the cluster's owner must opt in all pods by running `{command}`")
     if not accepted or not matches_patterns(target.name, tuple(accepted)):
-        missing.append(f"the fault's params must include all_pods_of: [{target.name}]")
+        missing.append(f"the fault's `params` must include `all_pods_of: [{target.name}]`")
     if missing:
         raise Refused(f"{target}: a shift affects even pods that have not opted in; {', and '.join(missing)}")
 

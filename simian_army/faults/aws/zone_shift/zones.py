@@ -36,7 +36,8 @@ def read_zones(region: AwsRegion, ids: Collection[str]) -> list[Zone]:
 def shift_of_others(region: AwsRegion, shifts: Sequence[Shift]) -> str:
     """Describe an active shift in this region that Simian Army did not start, or return an empty string.
 
-    Shifts of other resources count too: they may indicate an impaired zone, which our shift would send more traffic to.
+    Shifts of other resources count too: they may indicate that a zone is impaired, and our shift could send more
+    traffic to that zone.
     """
     for autoshift in region.each(ARC, "ListAutoshifts", "items", status="ACTIVE"):
         return _AUTOSHIFT.format(autoshift.get("awayFrom"))
@@ -64,7 +65,7 @@ class ZoneChoice(Value):
         """
         zone = next((zone for zone in self.zones if name in (zone.name, zone.id)), None)
         if zone is None:
-            raise Refused(f"{self.target}: it is not in {name}; its zones are {', '.join(map(str, self.zones))}")
+            raise Refused(f"{self.target} is not in zone {name}; its zones are {', '.join(map(str, self.zones))}")
         if objection := self._objection(zone):
             raise Refused(f"{self.target}: {objection}")
         return zone
@@ -72,7 +73,7 @@ class ZoneChoice(Value):
     def next_in_turn(self, last_left: Mapping[str, float]) -> Zone:
         """Return the least recently shifted zone whose loss the target can tolerate.
 
-        ``last_left`` has the time of each zone's last shift, keyed by zone ID.
+        ``last_left`` maps each zone ID to the time of the last shift away from that zone.
 
         Raises:
             Refused: the target cannot tolerate the loss of any zone.
@@ -96,16 +97,16 @@ class ZoneChoice(Value):
             there = members.by_zone.get(zone.name, 0)
             total = sum(members.by_zone.get(each.name, 0) for each in self.zones)
             if there and there == total:
-                return f"all {members.what} are in {zone}, so nothing would take over; add some in another zone"
+                return f"all {members.what} are in {zone}, so nothing would take over; add capacity in another zone"
             if there * 100 > self.max_percent * total:
                 return (
-                    f"{there} of {total} {members.what} are in {zone}, more than {self.max_percent} %; add some in "
-                    "other zones, or raise max_percent in the fault's params"
+                    f"{there} of {total} {members.what} are in {zone}, which exceeds the limit of "
+                    f"{self.max_percent}%; add capacity in other zones, or raise `max_percent` in the fault's `params`"
                 )
         return ""
 
 
 def last_left(region: AwsRegion, target: Target) -> dict[str, float]:
-    """Return the start time of the target's last cancelled shift in each zone, as Unix time keyed by zone ID."""
+    """Return the start time of the target's last cancelled shift away from each zone (Unix time, by zone ID)."""
     found = region.each(ARC, "ListZonalShifts", "items", status="CANCELED", resourceIdentifier=target.id)
     return {zone: began for began, zone in sorted((float(each["startTime"]), each["awayFrom"]) for each in found)}

@@ -24,7 +24,7 @@ from simian_army.core.protocols import BlastRadius
 def allow(verbs: str, resource: str) -> tuple[Permission, ...]:
     """Return RBAC permissions, written as for ``kubectl create role``: ``allow("get,patch", "deployments.apps")``.
 
-    A subresource follows the resource: ``pods/eviction``.
+    Write a subresource after its resource, as in ``pods/eviction``.
     """
     resource, _, subresource = resource.partition("/")
     resource, _, group = resource.partition(".")

@@ -16,7 +16,7 @@ from simian_army.faults.kubernetes.common.pods import pods_on_nodes
 
 GRACE = Param(
     int,
-    "grace period; defaults to the pod's `terminationGracePeriodSeconds`. As in kubectl, 0 counts as 1",
+    "grace period; defaults to the pod's `terminationGracePeriodSeconds`. As in kubectl, 0 is treated as 1",
     least=0,
     unit="seconds",
 )
@@ -75,7 +75,7 @@ def evict_pods(port: KubernetesEvictPort, pods: Sequence[Target], grace: int | N
 
 
 def observe_evictions(port: KubernetesEvictPort, pods: Sequence[Target]) -> Evidence:
-    """Return whether at least one of these pods has left its node or is terminating. True if there are no pods."""
+    """Return evidence that holds if any of these pods has left its node or is terminating, or if there are no pods."""
     if not pods:
         return Evidence(holds=True, detail="no pods to evict")
     nodes = sorted({str(pod.facts.get("node", "")) for pod in pods} - {""})
@@ -93,7 +93,7 @@ def is_inactive(pod: Target) -> bool:
 
 
 def count_groups(pods: Sequence[Target]) -> str:
-    """Return how many pods each workload has: ``2 of shop/Deployment/web, 1 of shop/Deployment/cart``."""
+    """Count these pods by workload, as text such as ``2 of shop/Deployment/web, 1 of shop/Deployment/cart``."""
     groups = sorted(Counter(pod.group for pod in pods).items())
     shown = ", ".join(f"{count} of {group}" for group, count in groups[:5])
     return f"{shown} and {len(groups) - 5} more groups" if len(groups) > 5 else shown

@@ -20,7 +20,8 @@ from simian_army.faults.kubernetes.common.objects import read_unmarked, set_valu
 from simian_army.faults.kubernetes.common.reverts import UndoPatch, altered_error, names_us, restore
 
 OWNERS = (
-    "the field's original managers, which the revert restores; each has a manager, operation, subresource and version"
+    "the field's original managers, which the revert restores; "
+    "each entry lists the manager's name, operation, subresource and version"
 )
 """The documentation of the ``owners`` key in the undo data."""
 
@@ -53,7 +54,7 @@ class FieldChange(Value):
         value = value_at(obj, self.path)
         merged = value if value is None else self.without_our_part(value)
         if merged == value:
-            return UndoPatch([], f"{self} changed by someone: kept")
+            return UndoPatch([], f"{self} was changed by another user or controller, so it was left as is")
         if merged is None:
             problem = f"{self} was edited during the fault, and the fault's change cannot be separated from that edit"
             return UndoPatch([], f"{problem}: restore the original lines by hand", names_us(value), blocked=True)
@@ -134,7 +135,7 @@ class FieldFault(KubernetesFault):
 
 
 class SettingFault(FieldFault):
-    """A fault that changes a setting that pods read. No pod stops immediately, but each may fail later."""
+    """A fault that changes a setting read by pods. No pod stops immediately, but any of them may fail later."""
 
     unavailable = NOBODY
     degrades = True

@@ -1,8 +1,8 @@
 """Restore a field's ownership in ``metadata.managedFields`` after we have written to it.
 
-Writing a field makes the writer its owner, and restoring the old value does not undo that, so the next Helm release or
-server-side apply would conflict with us. A write that changes only ``managedFields`` does not take ownership of
-anything.
+Writing a field makes the writer its owner, and restoring the old value does not restore the old owner. The next Helm
+release or server-side apply would then conflict with our field manager. A write that changes only ``managedFields``
+does not take ownership of anything.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ def _entries_as_before(obj: Json, path: Path, earlier: Json) -> list[dict[str, A
 
 
 def _owners_below(obj: Json, path: Path, *, ours: bool = False) -> dict[tuple[str, ...], list[Owner]]:
-    """Return the owners of each field below ``path``: the other managers, or only ours if ``ours`` is set."""
+    """Return the owners of each field below ``path``: only our manager if ``ours`` is set, otherwise all the others."""
     start, owners = tuple(f"f:{key}" for key in path), dict[tuple[str, ...], list[Owner]]()
     for entry in _entries(obj):
         for leaf in _leaves(entry.get("fieldsV1")) if _is_ours(entry) is ours else ():

@@ -29,17 +29,17 @@ DEPLOYERS: Mapping[str, Deployer] = {
     "Argo CD": Deployer(
         ("argocd",),
         "with selfHeal, it restores the field within seconds",
-        "add {path} to ignoreDifferences in its Application",
+        "add {path} to ignoreDifferences in the Application",
     ),
     "Flux": Deployer(
         ("fluxcd.io", "kustomize-controller", "helm-controller"),
         "it restores the field when it reconciles",
-        "add {path} to the ignore rules of its Kustomization or HelmRelease, or suspend reconciliation",
+        "add {path} to the ignore rules of the Kustomization or HelmRelease, or suspend reconciliation",
     ),
     "Config Sync": Deployer(
         ("configsync.gke.io", "configmanagement.gke.io"),
         "it restores the field within seconds",
-        "add the annotation client.lifecycle.config.k8s.io/mutation: ignore to its manifest",
+        "add the annotation `client.lifecycle.config.k8s.io/mutation: ignore` to the object's manifest",
     ),
     "Rancher Fleet": Deployer(
         ("objectset.rio.cattle.io", "fleet.cattle.io", "fleetagent"),
@@ -49,7 +49,7 @@ DEPLOYERS: Mapping[str, Deployer] = {
     "kapp-controller": Deployer(
         ("kapp.k14s.io", "kapp-controller"),
         "it restores the field when it reconciles",
-        "set spec.paused on its App",
+        "set spec.paused on the App",
         manager="kapp",  # kapp-controller deploys with the kapp CLI
     ),
 }
@@ -85,7 +85,8 @@ def healing_warnings(fault: Fault, path: Path, owners: Iterable[Owner]) -> Itera
     if name:
         tool = DEPLOYERS[name]
         setting = tool.setting.format(path=pointer(path))
-        yield f"{name} sets {field} of this {fault.target.kind}: {tool.restores}, which ends the fault; {setting}"
+        problem = f"{name} manages {field} on this {fault.target.kind}: {tool.restores}, which ends the fault"
+        yield f"{problem}; to prevent this, {setting}"
     owner = next((level for level in fault.target.levels if level.kind not in PASSIVE), None)
     if owner:
         problem = f"its operator may restore {field}, which ends the fault"

@@ -37,7 +37,10 @@ class KeyChange(FieldChange):
         return base64.b64encode(merged.encode("latin-1")).decode() if self.encoded and merged is not None else merged
 
     def text(self, value: str | None) -> str:
-        """Return a value as text, empty for a missing key. Latin-1 preserves every byte of a binary value."""
+        """Return a value as text; empty for a missing key.
+
+        Base64 values are decoded as Latin-1, which preserves every byte of a binary value.
+        """
         return base64.b64decode(value or "").decode("latin-1") if self.encoded else value or ""
 
 
@@ -83,7 +86,9 @@ def change_param(fault: Fault) -> str:
     value = fault.params.get("value")
     change = str(fault.params.get("change") or ("empty" if value is None else "set"))
     if (change == "set") is (value is None):
-        raise Refused(f"{fault.kind}: change is {change!r}; set `value` only with `change: set`, where it is required")
+        raise Refused(
+            f"{fault.kind}: `change` is {change!r}; `value` is required with `change: set`, and not allowed otherwise"
+        )
     return change
 
 
@@ -99,7 +104,7 @@ def changed_value(fault: Fault, before: str, *, encoded: bool = False) -> str | 
     if change == "remove":
         return None
     if encoded and change == "dns":
-        raise Refused(f"{fault.target}: change is 'dns', but the value is not text; use set, remove or empty")
+        raise Refused(f"{fault.target}: `change` is 'dns', but the value is not text; use set, remove or empty")
     after = _replace_hosts(fault, before) if change == "dns" else str(fault.params.get("value") or "")
     if encoded:
         after = base64.b64encode(after.encode()).decode()

@@ -30,7 +30,7 @@ def uncordon_patch(node: Json, undo: Json) -> UndoPatch:
     """Return the patch that uncordons a node and removes the annotations that we added."""
     release = release_node(node, undo)
     if not is_cordoned(node):
-        return replace(release, summary=f"uncordoned by someone: kept{release.summary}")
+        return replace(release, summary=f"already uncordoned by another user or controller{release.summary}")
     uncordon: list[Json] = [{"op": "test", "path": _PATH, "value": True}, {"op": "remove", "path": _PATH}]
     return UndoPatch([*release.operations, *uncordon], f"uncordoned{release.summary}")
 
@@ -67,7 +67,7 @@ def uncordon_nodes(port: KubernetesBatchPort, marked: Sequence[tuple[Target, Mar
 
 
 def _read_nodes(port: KubernetesBatchPort, targets: Sequence[Target]) -> Mapping[str, dict[str, Any]]:
-    """Return the nodes that have our label, plus ``targets`` even if their label was removed, keyed by UID."""
+    """Return, by UID, the nodes that have our label and the nodes in ``targets``, even if their label was removed."""
     labelled = port.listed("node", marks.LABEL)
     others = [target for target in targets if target.id not in labelled]
     if len(others) > MAX_SINGLE_READS:
@@ -91,7 +91,7 @@ def _patched(
     """
     if result is None:
         return Evidence(
-            holds=False, detail="revert not sent yet, because updating the other nodes took too long", under_way=True
+            holds=False, detail="not reverted yet, because updating the other nodes took too long", under_way=True
         )
     if isinstance(result, SimianError):
         return Evidence(holds=False, detail=str(result))

@@ -76,7 +76,10 @@ def items_at(obj: Json, path: Sequence[str]) -> list[dict[str, Any]]:
 
 
 def paths_to(obj: Json, path: str) -> Iterator[tuple[dict[str, Any], ...]]:
-    """Yield each object at a path such as ``spec.rules[].backendRefs[]``, as a tuple of its ancestors and itself."""
+    """Yield a tuple for each object at ``path``, containing the object's ancestors followed by the object.
+
+    An example ``path`` is ``spec.rules[].backendRefs[]``.
+    """
     found: list[tuple[dict[str, Any], ...]] = [(dict(obj),)]
     for step in path.split("."):
         name = step.removesuffix("[]")

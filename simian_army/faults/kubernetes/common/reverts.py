@@ -25,8 +25,9 @@ NOT_MARKED = (
 class UndoPatch(Value):
     """The JSON Patch operations that undo a fault on an object (empty if nothing remains), with a summary.
 
-    ``certain`` is True if only a fault could have made the change, which is then undone even if our mark is gone.
-    ``blocked`` is True if part of the fault must be removed manually, as the summary explains; the mark then stays.
+    ``certain`` is True if only a fault could have made the change, in which case the change is undone even if our mark
+    is gone. ``blocked`` is True if part of the fault must be removed manually, as the summary explains; the mark then
+    stays.
     """
 
     operations: list[Json]
@@ -84,8 +85,8 @@ def unmarked_evidence(target: Target, obj: Json, undo: UndoPatch) -> Evidence:
     """Return evidence of whether a fault is undone on an object that no longer has its mark.
 
     If the change is still present, there are two explanations: only the mark was removed, or another user made the same
-    change after an earlier revert. A person must decide which is true, and can restore the mark's label to have the
-    fault reverted.
+    change after an earlier revert. An operator must decide which is true. Restoring the mark's label causes the fault
+    to be reverted.
     """
     if not (undo.operations or undo.blocked) or marks.is_marked(obj):
         return Evidence(holds=True, detail=NOT_MARKED)
@@ -99,17 +100,18 @@ def same_version(obj: Json) -> Json:
 
 
 def names_us(value: object) -> bool:
-    """Return whether the value contains ``simian-army``, which means that only one of our faults can have set it."""
+    """Return whether the value contains ``simian-army``, which shows that one of our faults set it."""
     return "simian-army" in str(value)
 
 
 def altered_error(fault: Fault, field: str, reverted: Evidence) -> SimianError:
     """Return the error to raise when the server, or a mutating webhook, altered the value that we sent.
 
-    A later revert would mistake that value for another writer's change and keep it, so the caller reverts immediately.
+    A later revert would mistake that value for another writer's change and keep it, so the caller reverts the fault
+    immediately and passes the result as ``reverted``.
     """
     problem = (
-        f"{fault.target}: the server stored a different value in {field} from the one we sent "
+        f"{fault.target}: the value that the server stored in {field} differs from the one we sent "
         "(possibly because of an admission webhook)"
     )
     return Refused(f"{problem}; reverted") if reverted.holds else Unknown(f"{problem}: {reverted.detail}")

@@ -23,7 +23,7 @@ _START, _END = "\ud800", "\ud801"
 def revert_lines(before: str, after: str, current: str) -> str | None:
     """Undo the change from ``before`` to ``after`` in ``current``, and keep all other edits.
 
-    The result equals ``current`` if nothing of the change is left. It is None if a remaining part of the change cannot
+    The result equals ``current`` if no part of the change remains. It is None if a remaining part of the change cannot
     be separated from the other edits.
     """
     original, injected, text = _lines(before), _lines(after), _join(_lines(current))
@@ -110,10 +110,10 @@ def _lines(text: str) -> list[str]:
 
 
 def _join(lines: Sequence[str]) -> str:
-    """Return lines with a line break on both sides of each, so that a search matches whole lines only."""
+    """Join the lines with a line break before and after each one, so that a search matches whole lines only."""
     return "\n".join(("", *lines, ""))
 
 
 def _count(text: str) -> Counter[str]:
-    """Count the lines that are not blank. Indentation and line endings are ignored: an editor may change them."""
+    """Count the lines that are not blank. Indentation and line endings are ignored, since editors may change them."""
     return Counter(filter(None, map(str.strip, text.split("\n"))))

@@ -51,18 +51,20 @@ class ProxyFault(KubernetesFault):
     unavailable = NOBODY
     degrades = True
     revert_takes = REVERT_SECONDS
-    without_agent = "the delay stops within a minute, but traffic uses the proxy pods until the fault is reverted"
+    without_agent = "the delay stops within a minute, but traffic goes through the proxy pods until the revert"
     undo = {
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
-        "struck": "the target named in the signature of the fault's mark",
+        "struck": "the target that the signature on the fault's mark covers",
         "bearers": "the helper Service that the fault creates, as kind/namespace/name; it also carries the mark",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)
 
     def try_create(self, fault: Fault, keys: Iterable[str] = ()) -> dict[str, Any]:
-        """Create the fault's objects in a dry run, and return the undo data. ``keys`` are the proxy selector's keys.
+        """Create the fault's objects in a dry run, and return the undo data.
+
+        ``keys`` are the label keys to use in the proxy pods' selector.
 
         Raises:
             Refused: the server would reject an object, or a quota would be exceeded.
@@ -163,7 +165,8 @@ class ProxyFault(KubernetesFault):
         if service is None:
             return "the service is gone"
         is_before = value_at(service, change.path) == change.before
-        return f"{change} {'restored' if is_before else 'changed by someone: kept'}, proxy pods deleted"
+        outcome = "restored" if is_before else "was changed by another user or controller, so it was left as is"
+        return f"{change} {outcome}, proxy pods deleted"
 
     def _proxies(self, fault: Fault, undo: Json) -> ProxyPods:
         return ProxyPods(self.port, fault, undo.get("proxies") or {})

@@ -39,6 +39,7 @@ class DependencyLatency(ProxyFault):
     """Slow down, disrupt or cut connections to an external host.
 
     - Points an `ExternalName` Service at two proxy pods, which forward to the host. TLS passes through.
+    - Takes effect once a client has connected through the proxy pods, within 75 s.
     - The host must be listed in `platforms.kubernetes.proxy_pods.hosts`.
     - Affects only new connections, once DNS caches expire. See [external
       hosts](../guides/latency.md#external-hosts).
@@ -154,7 +155,7 @@ class DependencyLatency(ProxyFault):
         return host
 
     def _expect_open_ports(self, fault: Fault, ports: Sequence[int]) -> None:
-        """Refuse if a NetworkPolicy blocks clients from the proxy pods. Access to the host itself is tested later."""
+        """Refuse if a NetworkPolicy keeps clients from reaching the proxy pods. Access to the host is tested later."""
         policies = self.port.list_namespace("networkpolicy", fault.target.scope)
         for port in ports:
             for problem in outside_policy_problems(policies, fault.target.scope, port):

@@ -2,8 +2,10 @@
 
 During the fault, these clients would connect to the proxy pods instead.
 
-- A cloud load balancer registers each pod, and has no targets while it health-checks new ones. The fault is refused.
-- Ingress controllers and gateways may pin each client to one pod. The fault is refused; see ``sticky_sessions.py``.
+- A cloud load balancer that registers each pod would have no healthy targets while it health-checks the proxy pods, so
+  the fault is refused.
+- Ingress controllers and gateways may pin each client to one pod. If they do, the fault is refused; see
+  ``sticky_sessions.py``.
 
 If a resource cannot be read, such a client may go undetected. The fault is then refused only if there is other evidence
 of an AWS load balancer, whose clients would be cut off. Otherwise, the user only gets a warning.
@@ -77,7 +79,7 @@ Found: TypeAlias = Mapping[str, Sequence[dict[str, Any]] | PlatformError]
 
 
 class EndpointUsers(Value):
-    """The reasons that proxy pods would cut off clients or break their sessions, and any warnings."""
+    """The reasons why proxy pods would cut off clients or break their sessions, and any warnings."""
 
     refusals: tuple[str, ...]
     warnings: tuple[str, ...]
@@ -195,10 +197,10 @@ def monitor_warnings(port: KubernetesServicePort, service: Json) -> Iterator[str
         by.append(f"its annotation {_SCRAPE}")
     if by:
         yield (
-            f"Prometheus finds its pods via this Service ({' and '.join(by)}), and will lose their metrics during the "
-            "fault: use other metrics, or discover the pods with a PodMonitor"
+            f"Prometheus discovers pods through this Service ({' and '.join(by)}), and will lose their metrics "
+            "during the fault: use other metrics, or discover the pods with a PodMonitor"
         )
-    yield from unreadable(found, MONITORS, "", "whether Prometheus loses the metrics of its pods during the fault")
+    yield from unreadable(found, MONITORS, "", "whether Prometheus will lose the pods' metrics during the fault")
 
 
 def _selects(monitor: Json, service: Json) -> bool:

@@ -18,7 +18,7 @@ _PEERS = {"ingress": "from", "egress": "to"}
 
 
 class Traffic(Value):
-    """Traffic to a pod port: the pods' namespace and labels, and the port's number and names."""
+    """Traffic to one port of a set of pods: the pods' namespace and labels, and the port's number and names."""
 
     namespace: str
     labels: Labels
@@ -108,7 +108,7 @@ def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int)
 def _why(policies: Sequence[Json], direction: str, traffic: Traffic) -> str:
     """Return a note that ``ipBlock`` rules may not apply to pods; empty if these policies have no such rule."""
     is_by_address = any(_has_addresses(policy, direction, traffic) for policy in policies)
-    return " (some network plugins, such as Cilium, never match pods with an ipBlock)" if is_by_address else ""
+    return " (some network plugins, such as Cilium, never apply ipBlock rules to pods)" if is_by_address else ""
 
 
 def _has_addresses(policy: Json, direction: str, traffic: Traffic) -> bool:

@@ -58,7 +58,8 @@ They block clients that repeatedly connect without logging in, and other pods ma
 
 PROBE = Param(
     str,
-    "protocol for measurements on a non-standard port; use `greeting` if the server sends data first",
+    "protocol used to measure the delay on the first port, if it is non-standard; use `greeting` if the server sends "
+    "data first",
     choices=tuple(_PROTOCOLS),
 )
 

@@ -64,7 +64,7 @@ class ProxyPodPlan(Value):
 
 
 def deployment(metadata: Json, labels: Json, plan: ProxyPodPlan, settings: ProxyPodSettings) -> dict[str, Any]:
-    """Return the proxy Deployment. Its pods inherit its annotations and are selected by ``labels``."""
+    """Return the proxy Deployment. Its pods get the annotations in ``metadata``, and ``labels`` is its selector."""
     pod_metadata = {
         "labels": {**metadata["labels"], **_NO_MESH_LABELS},
         "annotations": {**metadata["annotations"], **_NO_MESH_ANNOTATIONS, **_MOVABLE},

@@ -88,9 +88,10 @@ class Reports(Value):
 def new_selector(fault: Fault, now: datetime, keys: Iterable[str] = ()) -> dict[str, str]:
     """Return a selector for the proxy pods of a fault that begins now.
 
-    - Its value is new for each fault, because an earlier fault's pods may linger for minutes and must get no traffic.
-    - It reuses the ``keys`` of the Service's original selector, because `kubectl apply`, Helm 3 and Argo CD merge
-      selectors. With the same keys, a merge restores the original. With a new key, the result would match no pod.
+    - The label value is new for each fault, because an earlier fault's pods may linger for minutes and must get no
+      traffic.
+    - The selector reuses the ``keys`` of the Service's original selector, because `kubectl apply`, Helm 3 and Argo CD
+      merge selectors. With the same keys, a merge restores the original. With a new key, the result would match no pod.
     """
     value = f"{created_object_name(fault)}-{int(now.timestamp()):x}"
     return dict.fromkeys([key for key in keys if key not in TAKEN_LABELS] or [LABEL], value)
@@ -110,8 +111,8 @@ class ProxyPods(Value):
             Refused: the pods would not start, or would start too late.
         """
         if (hold := self.fault.hold.total_seconds()) <= REVERT_SECONDS + _LAST_SECONDS:
-            problem = "proxy pods need more time than that to start up and then end the fault"
-            raise Refused(f"{self.fault.target}: hold is {hold:g} s, and {problem}; set hold to 30s or more")
+            problem = "which is too short for the proxy pods to start and for the fault to be reverted"
+            raise Refused(f"{self.fault.target}: hold is {hold:g} s, {problem}; set hold to 30s or more")
         metadata = {**self._place(created_object_name(self.fault)), "annotations": {}}
         spec = SidecarSpec((ProxiedPort("any", 1024, ""),), (), until=self.port.clock.now(), seconds=0)
         manifest = self._deployment(metadata, ProxyPodPlan(spec, {}))
@@ -121,7 +122,7 @@ class ProxyPods(Value):
         expect_room(self.port, self.fault.target.scope, pod["spec"], COUNT)
 
     def start(self, owner: Json, mark: Mark, plan: ProxyPodPlan) -> None:
-        """Create the pods and wait until all are ready. Kubernetes deletes them together with ``owner``.
+        """Create the pods and wait until all are ready. Kubernetes deletes them when ``owner`` is deleted.
 
         Raises:
             Refused: the pods are not ready within a minute; the caller must delete ``owner``.
@@ -285,7 +286,8 @@ def expect_room(port: KubernetesNearPort, namespace: str, spec: Json, count: int
         problem for quota in port.list_namespace("resourcequota", namespace) for problem in _problems(quota, needed)
     ]
     if problems:
-        raise Refused(f"{namespace} has no room for {count} proxy pods: {'; '.join(problems)}; raise or free the quota")
+        advice = "raise the quota or free up resources"
+        raise Refused(f"{namespace} has no room for {count} proxy pods: {'; '.join(problems)}; {advice}")
 
 
 def _problems(quota: Json, needed: dict[str, Decimal]) -> Iterator[str]:

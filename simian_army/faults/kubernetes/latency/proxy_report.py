@@ -68,7 +68,7 @@ def _describe_measured(reports: Reports) -> Evidence:
     if why := why_hidden(reports.spec, before, during):
         return Evidence(holds=True, detail=_sentence(reports, f"not measured: {why}"))
     no_effect = "which shows no effect" if during.failed < during.requests else "which is not the requested effect"
-    judged = {True: "", False: f", {no_effect}", None: ", too few requests to see the effect"}[effect]
+    judged = {True: "", False: f", {no_effect}", None: ", but there were too few requests to see the effect"}[effect]
     detail = _sentence(reports, f"measured {_times(reports, 'now')}{judged}")
     # reported as in progress, so that a brief lack of effect, as on a busy node, does not end the fault
     return Evidence(effect is not False, detail, under_way=effect is False)
@@ -127,7 +127,7 @@ def _milliseconds(time: float) -> str:
 
 
 def _connections(reports: Reports) -> str:
-    """Describe the traffic through the proxy pods: the number of probe requests, and of connections in total."""
+    """Describe the traffic through the proxy pods: the number of probe requests and the total connection count."""
     total = _total(reports)
     if not total:
         return ""
@@ -137,7 +137,7 @@ def _connections(reports: Reports) -> str:
         answered = sum(measurement.requests - measurement.failed for measurement in during)
         proxied = sum(measurement.proxied or 0 for measurement in during)
         connections = f"{proxied} of {answered} probe requests, and {connections} in total,"
-    return f"{connections} went through its proxy pods; connections opened before the fault did not"
+    return f"{connections} went through its proxy pods; connections opened before the fault bypassed them"
 
 
 def _total(reports: Reports) -> int:

@@ -65,7 +65,7 @@ class ServiceLatency(ProxyFault):
 
     @staticmethod
     def check_params(fault: Fault) -> None:
-        """Validate the path and the combination of toxics."""
+        """Validate the probe path and the combination of toxics."""
         probe_path(fault)
         check_toxics(toxic_params(fault))
 
@@ -93,7 +93,7 @@ class ServiceLatency(ProxyFault):
         yield from monitor_warnings(self.port, service)
         service_type = value_at(service, ("spec", "type"))
         if service_type in ("NodePort", "LoadBalancer"):
-            yield f"its pods will see the addresses of proxy pods, not those of clients (spec.type is {service_type})"
+            yield f"its pods will see proxy pod addresses instead of client addresses (spec.type is {service_type})"
         if find_request(service, self._ready_pods(fault, service), probe_path(fault)) is None:
             yield "nothing will be measured: its pods have no HTTP readiness probe; set a path in `probe`"
 

@@ -30,7 +30,7 @@ def port_names(number: int, pods: Sequence[Json]) -> list[str]:
 
 
 def named_ports(service: Json, pods: Sequence[Json]) -> dict[str, int]:
-    """Map each target port's name to its number, whether the Service or its pods name the port.
+    """Map the name of each target port to its number. The name may come from the Service or from its pods.
 
     Proxy pods use the same port numbers and names as the Service's pods, because a NetworkPolicy may use either.
     """

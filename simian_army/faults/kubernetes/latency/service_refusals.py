@@ -42,18 +42,18 @@ def expect_suitable(port: KubernetesServicePort, fault: Fault, service: Json) ->
 
 
 OTHER = "choose another Service"
-_LOCAL = "nodes without a proxy pod would drop its traffic; set it to Cluster"
+_LOCAL = "nodes without a proxy pod would drop its traffic; set this field to Cluster"
 _ZONES = "its traffic would leave the zone, which takes longer and may cost money; remove this setting"
 _ROLLOUT = f"Argo Rollouts changes its selector; {OTHER} that no Rollout refers to"
 
 UNFIT_SPEC: Mapping[str, tuple[object, str]] = {
     "type": ("ExternalName", "it routes to an external host; use dependency-latency"),
     "clusterIP": ("None", f"it is headless, so clients connect to its pods directly; {OTHER}"),
-    "sessionAffinity": ("ClientIP", "its pods would see proxy pods as their only clients; set it to None"),
+    "sessionAffinity": ("ClientIP", "its pods would see proxy pods as their only clients; set this field to None"),
     "externalTrafficPolicy": ("Local", _LOCAL),
     "internalTrafficPolicy": ("Local", _LOCAL),
     "trafficDistribution": (..., _ZONES),
-    "publishNotReadyAddresses": (True, "proxy pods would get traffic before they are ready; set it to false"),
+    "publishNotReadyAddresses": (True, "proxy pods would get traffic before they are ready; set this field to false"),
 }
 """Service spec fields that are incompatible with proxy pods, each with the value (``...`` for any) and the reason."""
 
@@ -120,13 +120,13 @@ def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str
     namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
     for called in port.extension_services():
         if (called.scope, called.name) == (namespace, name):
-            yield f"the API server calls it ({called.used_by}), and would be delayed too; {OTHER}"
+            yield f"the API server calls this Service ({called.used_by}), and would be delayed too; {OTHER}"
     yield from endpoint_users.find_endpoint_users(port, service).refusals
     query = selector_to_query({"matchLabels": value_at(service, ("spec", "selector"))})
     pods = [pod for pod in port.list_namespace("pod", namespace, query) if not is_terminating(pod)]
     ready = [pod for pod in pods if is_ready(pod)]
     if not ready:
-        yield f"none of its {len(pods)} pods ({query}) is ready; wait until one is"
+        yield f"none of its {len(pods)} pods ({query}) is ready; wait for a pod to become ready"
         return
     problems = {problem: pod["metadata"]["name"] for pod in reversed(ready) for problem in _pod_problems(pod)}
     yield from (f"pod {first} {problem}" for problem, first in problems.items())
@@ -136,7 +136,7 @@ def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str
 def _pod_problems(pod: Json) -> Iterator[str]:
     for name in (container["name"] for container in containers_of(pod)):
         if name in MESHES:
-            yield f"runs {name}: its mesh may reject the proxy pods, which run outside the mesh; {MESHES[name]}"
+            yield f"runs {name}, so it is in a service mesh that may reject the proxy pods; {MESHES[name]}"
     redirection = value_at(pod, ("metadata", "annotations", "ambient.istio.io/redirection"))
     if redirection == "enabled" or value_at(pod, ("metadata", "labels", "istio.io/dataplane-mode")) == "ambient":
         yield "is in Istio's ambient mesh, which may reject proxy pods; use route-fault if the mesh has a waypoint"

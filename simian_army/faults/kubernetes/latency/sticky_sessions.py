@@ -1,8 +1,8 @@
 """Detect sticky sessions, which pin each client to one pod. Proxy pods cannot preserve them.
 
-``GATEWAYS`` are the resources that route external clients to pods, and ``POLICIES`` those that configure how a gateway
-chooses a pod. Gateways read the Service's endpoints, so they would pin a client to a proxy pod, which forwards to any
-backend.
+``GATEWAYS`` are the resources that route external clients to pods, and ``POLICIES`` are the resources that configure
+how a gateway chooses a pod. Gateways read the Service's endpoints, so they would pin a client to a proxy pod, which
+forwards to any backend.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ POLICIES: Mapping[str, Resource] = {
     "backendtrafficpolicies.gateway.envoyproxy.io": Resource("BackendTrafficPolicy"),
 }
 
-REASON = "proxy pods would send clients to other pods, which do not have their sessions; choose another Service"
+REASON = "proxy pods would send clients to pods that do not hold their sessions; choose another Service"
 
 AFFINITY: Mapping[str, object] = {
     "nginx.ingress.kubernetes.io/affinity": "cookie",

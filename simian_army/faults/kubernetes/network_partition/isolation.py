@@ -19,9 +19,10 @@ _PEER_FIELDS = {"Ingress": "from", "Egress": "to"}
 
 
 class Isolation(Value):
-    """What a partition blocks: pods with all the labels in ``peers``, the networks in ``cidrs``, or else everything.
+    """The traffic that a partition blocks.
 
-    ``directions`` are the policy types, ``Ingress`` and ``Egress``.
+    This is the traffic to or from the pods that have all the labels in ``peers``, or the networks in ``cidrs``. If
+    neither is set, all traffic is blocked. ``directions`` are the policy types, ``Ingress`` and ``Egress``.
     """
 
     directions: tuple[str, ...]
@@ -39,7 +40,8 @@ class Isolation(Value):
         peers, cidrs = _peers(fault), _cidrs(fault)
         if peers and cidrs:
             raise Refused(
-                f"{fault.kind}: set peers or cidrs, not both: a single policy would admit whatever either allows"
+                f"{fault.kind}: set `peers` or `cidrs`, not both, because a single policy would admit "
+                "any traffic that either setting allows"
             )
         return cls(DIRECTIONS[direction], peers, cidrs)
 
@@ -80,9 +82,10 @@ def _cidrs(fault: Fault) -> tuple[str, ...]:
     try:
         networks = [ipaddress.ip_network(cidr) for cidr in cidrs]
     except ValueError as error:
-        raise Refused(f"{fault.kind}: cidrs: {error}; use a list of networks, such as [10.1.0.0/16]") from error
+        advice = "use a list of networks, such as [10.1.0.0/16]"
+        raise Refused(f"{fault.kind}: cidrs is not valid ({error}); {advice}") from error
     if any(network.prefixlen == 0 for network in networks):
-        raise Refused(f"{fault.kind}: cidrs is {cidrs!r}; use a list of networks, or omit it to block all traffic")
+        raise Refused(f"{fault.kind}: cidrs is {cidrs!r}; list narrower networks, or omit `cidrs` to block all traffic")
     return tuple(map(str, networks))
 
 
@@ -132,8 +135,8 @@ def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
 
     ``enforcer`` names the DaemonSet as NAMESPACE/NAME. If it is empty, the known plugins are tried.
 
-    The DaemonSet must be ready on all of its nodes, because finding its pod on the target's node would need more
-    permissions. A DaemonSet that we are not allowed to read counts as missing.
+    The DaemonSet must be ready on all of its nodes, not just the target's node, because checking the pod on that one
+    node would need more permissions. A DaemonSet that we are not allowed to read counts as missing.
     """
     namespace, _, name = enforcer.partition("/")
     wanted = {namespace: frozenset({name})} if enforcer else KNOWN_ENFORCERS
@@ -144,7 +147,7 @@ def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
             detail = f"probably enforced: {daemon_set} is ready on {ready} of {nodes} nodes"
             return Evidence(holds=True, detail=detail)
     if not rollouts:
-        detail = "no known network plugin enforces policies here; name your plugin's DaemonSet in `enforcer`"
+        detail = "no known network plugin enforces policies in this cluster; set `enforcer` to your plugin's DaemonSet"
         return Evidence(holds=False, detail=detail)
     states = ", ".join(f"{daemon_set} is ready on {ready} of {nodes} nodes" for daemon_set, ready, nodes in rollouts)
     return Evidence(

@@ -64,7 +64,7 @@ class NetworkPartition(KubernetesFault):
     }
     undo = {
         "label": f"the value of the label {LABEL} that the fault puts on the pod",
-        "struck": "the target named in the signature of the fault's mark",
+        "struck": "the target that the signature on the fault's mark covers",
         "bearers": "the policy that the fault creates, as kind/namespace/name; it also carries the fault's mark",
     }
     permissions = (
@@ -137,7 +137,7 @@ class NetworkPartition(KubernetesFault):
         name, directions = next(iter(policies.items()))
         taken = {direction for shared in policies.values() for direction in shared}
         free = [direction.lower() for direction in isolation.directions if direction not in taken]
-        effect = "allow what it forbids" if isolation.is_partial else "not forbid what it allows"
+        effect = "allow what that policy blocks" if isolation.is_partial else "not block what that policy allows"
         problem = (
             f"the policy {name} already selects the pod for {' and '.join(directions).lower()}, "
             f"and the fault's policy would {effect}"
@@ -158,6 +158,6 @@ def _label(pod: Json) -> str | None:
 
 def _remove_label(pod: Json, value: str) -> UndoPatch:
     if _label(pod) != value:
-        return UndoPatch([], "the label was removed or changed by another writer, and that edit was kept")
+        return UndoPatch([], "the label was removed or changed by another user or controller, so it was left as is")
     unchanged = {"op": "test", "path": _LABEL_PATH, "value": value}
     return UndoPatch([unchanged, {"op": "remove", "path": _LABEL_PATH}], "label removed", certain=True)

@@ -31,8 +31,8 @@ _OTHER_PROTOCOLS = ("grpc", "h2c", "http2", "kubernetes.io/h2c", "redis", "mysql
 class Endpoint(Value):
     """The container ``port`` to test. Without a ``path``, the test only opens connections.
 
-    ``lacks_path`` is True if the port is known to serve HTTP but no path is set; connections alone then prove little.
-    ``is_readiness_path`` is True if a readiness probe requests the same path.
+    ``lacks_path`` is True if the port is known to serve HTTP but no path is set; in that case, merely opening
+    connections proves little. ``is_readiness_path`` is True if a readiness probe requests the same path.
     """
 
     port: int
@@ -62,7 +62,7 @@ class Dependency(Value):
 
     The workload calls it by any of its ``aliases``, and the sidecar forwards those connections to ``upstream``.
 
-    ``problem`` is the reason that it cannot be tested, or empty if it can.
+    ``problem`` is the reason that the dependency cannot be tested, or empty if it can.
     """
 
     name: str
@@ -90,7 +90,8 @@ def find_endpoint(workload: Workload, services: Iterable[Json], params: Json) ->
     number = _port_number(workload.template, port.get("targetPort") or port["port"])
     if number is None:
         known = ", ".join(str(each["port"]) for _, each in ports)
-        raise Refused(f"its pods have no port {maybe_quoted(str(port.get('targetPort')))}; use --port with {known}")
+        missing = maybe_quoted(str(port.get("targetPort")))
+        raise Refused(f"its pods have no port {missing}; set --port to one of {known}")
     path = str(params.get("request") or "")
     if not path and (path := annotated_path(workload.obj, service)) and not is_path(path):
         raise Refused(f"the annotation {REQUEST} must contain only a path, such as /products")
@@ -197,7 +198,7 @@ class _Finder(Value):
 
     def _external(self, name: str, aliases: tuple[str, ...], host: str, ports: Sequence[int]) -> Dependency:
         if not self._is_allowed(host):
-            return Dependency(name, problem=f"{host} is outside the cluster; allow it in resilience.external_hosts")
+            return Dependency(name, problem=f"{host} is outside the cluster; add it to `resilience.external_hosts`")
         if not ports:
             return Dependency(name, problem=f"its port is unknown; specify it as {name}:PORT")
         # With the final dot, the sidecar's lookup bypasses the alias in /etc/hosts.

@@ -79,7 +79,7 @@ def refuse(pod: RunningPod, dependency: Dependency, endpoint: Endpoint) -> Stage
                 f"({failed} of {len(requests)} {endpoint.noun} failed)"
             )
             if window > quiet:
-                evidence += f", but its liveness probe takes longer to fail than the {quiet:g} s that the test lasted"
+                evidence += f", but its liveness probe takes longer to fail than the {quiet:g} s that the test allows"
                 return Stage(evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY,), is_complete=False)
             return Stage(
                 evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY, WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY)
@@ -140,9 +140,9 @@ def hang(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
         return Stage(evidence, weakness(WeaknessId.NO_TIMEOUT, evidence))
     pod.wait_until(lambda: pod.exits() != before, 1)  # a crash ends a request just as a timeout does
     if pod.exits() != before or pod.containers_with_event("Killing", fresh=True):
-        return Stage("a restart ended the hanging request, so its timeout was not measured", is_complete=False)
+        return Stage("a restart ended the hung request, so its timeout was not measured", is_complete=False)
     if pod.tick.opened == closed:
-        return Stage(f"the pod had no connection to {dependency.name} that could hang", is_complete=False)
+        return Stage(f"the pod had no connection to {dependency.name}, so nothing could hang", is_complete=False)
     requests = pod.since(began)
     gave_up = longest() >= normal + SLOW or any(request.error for request in requests)
     if not gave_up and len(requests) < ENOUGH:

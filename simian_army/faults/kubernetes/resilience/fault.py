@@ -78,8 +78,10 @@ class ResilienceTests(KubernetesFault):
     unavailable = NOBODY
     without_agent = "Kubernetes stops the test pod at its deadline; the stopped pod remains until you revert it"
     params = {
-        "only": Param(list[str], "tests to run; by default all", choices=(STARTUP, SHUTDOWN, DEPENDENCY)),
-        "request": Param(str, "path to request; by default the annotation `simian-army/request`", example="/products"),
+        "only": Param(list[str], "tests to run; by default all tests", choices=(STARTUP, SHUTDOWN, DEPENDENCY)),
+        "request": Param(
+            str, "URL path to request; by default the path in the `simian-army/request` annotation", example="/products"
+        ),
         "port": Param(str, "name or number of the port to test; by default the Service's first HTTP port"),
         "headers": Param(dict[str, str], "additional HTTP headers"),
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
@@ -113,12 +115,12 @@ class ResilienceTests(KubernetesFault):
         """Validate the path, port, headers and dependency addresses."""
         path, port = fault.params.get("request"), str(fault.params.get("port") or "")
         if path and not re.fullmatch(r"/[!-~]{0,2000}", path):
-            raise Refused(f"the request {quoted(path)} is not a valid path; use a path such as /products")
+            raise Refused(f"the request path {quoted(path)} is not valid; use a path such as /products")
         if port.isdigit() and not (port.isascii() and 0 < int(port[:6]) < 65536):
             raise Refused(f"the port {quoted(port)} is not between 1 and 65535")
         for name, value in (fault.params.get("headers") or {}).items():
             if not _HEADER.fullmatch(f"{name}: {value}"):
-                raise Refused(f"the header {quoted(name)} is invalid; write 'Name: value' in printable ASCII")
+                raise Refused(f"the header {quoted(name)} is invalid; use the form 'Name: value' in printable ASCII")
         for address in fault.params.get("dependencies") or ():
             if not (found := HOST_AND_PORT.fullmatch(address)) or int(found[2] or 1) > 65535:
                 raise Refused(f"the dependency {quoted(address)} is not HOST:PORT; use an address such as cache:6379")
@@ -186,7 +188,7 @@ class ResilienceTests(KubernetesFault):
         workload, services = read_workload(port, fault), port.list_namespace("service", scope)
         endpoint, isolation = find_endpoint(workload, services, params), isolate(port, workload, services)
         if isolation.gated_because not in ("", SELECTS_ALL) and not params.get("attended"):
-            reason = "the test pod's errors could appear in the service's metrics; run `simian test` by hand"
+            reason = "the test pod's errors could appear in the service's metrics; run `simian test` manually"
             raise Refused(f"{isolation.gated_because}, so {reason}")
         design = PodDesign(endpoint, isolation, port.resilience_settings(), pod_user(port, scope))
         wanted = params.get("only") or (STARTUP, SHUTDOWN, DEPENDENCY)

@@ -1,4 +1,4 @@
-"""Isolate a test pod from Services, controllers and disruption budgets, while its network policies still apply."""
+"""Isolate a test pod from Services, controllers and disruption budgets, but keep it subject to network policies."""
 
 from __future__ import annotations
 
@@ -100,13 +100,13 @@ def _policy_needs(port: KubernetesResiliencePort, namespace: str, original: Labe
     def why_needed(key: str, without: Labels) -> str:
         for policy in policies:
             if any(matches(original) != matches(without) for matches in map(compile_selector, _pod_selectors(policy))):
-                return f"NetworkPolicy {at(policy, 'metadata.name')} needs the label {key}"
+                return f"NetworkPolicy {at(policy, 'metadata.name')} relies on the label {key}"
         for resource, found in others.items():
             if isinstance(found, PlatformError):
-                return f"{resource} cannot be listed, and one of them may need the label {key}"
+                return f"{resource} cannot be listed, and one of those policies may rely on the label {key}"
             for policy in found:
                 if key in json.dumps([policy.get("spec"), policy.get("specs")]):
-                    return f"{resource} {at(policy, 'metadata.name')} may need the label {key}"
+                    return f"{resource} {at(policy, 'metadata.name')} may rely on the label {key}"
         return ""
 
     return why_needed
@@ -131,7 +131,8 @@ def _ignores_gates(port: KubernetesResiliencePort, service: Json) -> Iterator[st
 def _priority_class(port: KubernetesResiliencePort) -> str:
     """Return a PriorityClass that keeps the test pod from preempting other pods; empty if the default is safe.
 
-    Admission rejects a ``preemptionPolicy`` that differs from the class's, so the class is the only way to set it.
+    The API server rejects a pod whose ``preemptionPolicy`` differs from that of its PriorityClass, so the policy can
+    only be set through the class.
     """
     classes = port.list_each([PRIORITY_CLASSES], "")[PRIORITY_CLASSES]
     if isinstance(classes, PlatformError):
@@ -146,5 +147,6 @@ def _priority_class(port: KubernetesResiliencePort) -> str:
     for each in sorted(filter(is_harmless, classes), key=lambda each: int(each["value"])):
         return str(at(each, "metadata.name"))
     raise Refused(
-        "the default PriorityClass could preempt other pods; add a PriorityClass with preemptionPolicy: Never"
+        "with the default PriorityClass, the test pod could preempt other pods; "
+        "add a PriorityClass with preemptionPolicy: Never"
     )

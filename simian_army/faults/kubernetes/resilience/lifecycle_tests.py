@@ -25,7 +25,7 @@ ENOUGH = 3
 """The minimum number of requests, failures or exits from which a test draws a conclusion."""
 
 NO_PATH = (
-    "the port serves HTTP, but no request path is known; add --request /PATH or the annotation simian-army/request"
+    "the port serves HTTP, but no request path is known; use --request /PATH, or add the annotation simian-army/request"
 )
 _CLIENT_ERRORS = frozenset({"HTTP 400", "HTTP 401", "HTTP 403", "HTTP 404", "HTTP 405"})
 _KILLED = 137
@@ -37,7 +37,7 @@ ADVICE = {
     WeaknessId.IGNORES_SIGTERM: "Handle SIGTERM: finish open requests, close clients and timers, and exit. If a shell "
     "starts the program, use `exec`, so that the signal reaches the program.",
     WeaknessId.READY_TOO_EARLY: "Add a readiness probe that succeeds only once the application can serve requests.",
-    WeaknessId.KILLED_WHILE_STARTING: "Add a startup probe that allows for the slowest startup.",
+    WeaknessId.KILLED_WHILE_STARTING: "Add a startup probe that allows enough time for the slowest startup.",
     WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY: "Make the liveness probe check only the process, not its dependencies.",
     WeaknessId.CRASHES_WITHOUT_DEPENDENCY: "Handle connection errors: fail the request, keep running, and reconnect.",
     WeaknessId.NO_TIMEOUT: "Set connect and read timeouts on the client for this dependency.",
@@ -48,7 +48,7 @@ ADVICE = {
 class KilledWhileStarting(NotTested):
     """Raised when a failing probe restarted ``container`` before the pod served requests.
 
-    Repeating the test with a longer startup time shows whether the container is only slow to start.
+    Repeating the test with a longer startup time shows whether the container is merely slow to start.
     """
 
     def __init__(self, container: str) -> None:
@@ -68,7 +68,7 @@ def usual_error(requests: Sequence[Request]) -> str:
 
 
 def is_serving(pod: RunningPod, since: float) -> bool:
-    """Return whether the latest requests after ``since`` have all succeeded, for at least ``BASELINE`` seconds."""
+    """Return whether the requests after ``since`` end with at least ``BASELINE`` seconds of unbroken successes."""
     requests = pod.since(since)
     last_failure = max((number for number, request in enumerate(requests) if request.error), default=-1)
     clean = requests[last_failure + 1 :]
@@ -151,15 +151,15 @@ def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
     for name, count in pod.exits().items():
         if count >= ENOUGH:
             code = pod.last_exit(name).get("exitCode")
-            raise NotTested(f"container {name} keeps exiting with code {code} on the test pod; {_SAME_AS_REAL}")
+            raise NotTested(f"container {name} keeps exiting with code {code} in the test pod; {_SAME_AS_REAL}")
     return True
 
 
 def start_last_requests(pod: RunningPod, drain: float) -> float:
     """Have the sidecar send requests for slightly longer than ``drain`` seconds, and return the node's current time.
 
-    Real traffic ends soon after a deletion, and some servers wait for that before they exit. The sidecar has to know in
-    advance when to stop, because the kubelet does not update the volumes of a terminating pod.
+    Real traffic stops soon after a pod is deleted, and some servers do not exit until it has stopped. The sidecar has
+    to know in advance when to stop, because the kubelet does not update the volumes of a terminating pod.
 
     Raises:
         NotTested: requests fail, or the sidecar's reports keep arriving too late.
@@ -170,7 +170,7 @@ def start_last_requests(pod: RunningPod, drain: float) -> float:
             raise NotTested("the pod was not serving steadily just before its deletion; run the test again")
         if (now := pod.node_time()) - began <= delay:
             return now
-    raise NotTested(f"the test pod's log arrives more than {LOG_DELAYS[-1]:g} s late; run the test again")
+    raise NotTested(f"the test pod's log is delayed by more than {LOG_DELAYS[-1]:g} s; run the test again")
 
 
 def _judge_serving(
@@ -186,7 +186,7 @@ def _judge_serving(
         what = "refuses connections" if error == "connection refused" else f"fails {endpoint.noun} ({error})"
         evidence = f"{what} {stopped:.2f} s after deletion"
         if endpoint.is_readiness_path and error.startswith("HTTP "):  # a draining application does that on purpose
-            return f"{evidence}, but on its readiness path (use --request with another path)", None
+            return f"{evidence}, but only its readiness path was tested (use --request with another path)", None
         return evidence, True
     succeeded = sum(not request.error for request in served)
     evidence = f"served {succeeded} of {len(served)} {endpoint.noun} for {stopped:.1f} s after deletion"

@@ -82,7 +82,7 @@ class PodDesign(Value):
         return dependency
 
     def _redirect(self, spec: dict[str, Any], dependency: Dependency) -> Iterator[Json]:
-        """Point the dependency's names at loopback, and yield the sidecar's routes."""
+        """Point the dependency's host names at a loopback address, and yield the sidecar's routes."""
         spec["hostAliases"] = [{"ip": LOOPBACK, "hostnames": list(dependency.aliases)}, *spec.get("hostAliases", ())]
         taken = used_ports({"spec": spec}, self.endpoint)
         for port in dependency.ports:

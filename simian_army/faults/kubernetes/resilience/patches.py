@@ -38,7 +38,7 @@ class TemplateChange(Value):
         return changed
 
     def for_workload(self, source: Json, verified: str) -> VerifiedPatch | None:
-        """Return the change as a patch for the workload; None if its template no longer has the changed containers."""
+        """Return the change as a patch for the workload; None if a changed container is no longer in its template."""
         operations: list[Json] = []
         spec: dict[str, Any] = {} if self.grace is None else {_GRACE: self.grace}
         operations += [{"op": "add", "path": f"/spec/template/spec/{_GRACE}", "value": self.grace}] if spec else []
@@ -61,7 +61,8 @@ class TemplateChange(Value):
 def pre_stop_sleep(template: Json, drain: float) -> TemplateChange | None:
     """Delay the shutdown of every container, because requests may need any of them (a database proxy, for example).
 
-    Native sidecars already stop last. Return None if a container has a hook that cannot be combined with a sleep.
+    Native sidecars need no delay, because they already stop last. Return None if a container has a hook that cannot be
+    combined with a sleep.
     """
     seconds, changes = math.ceil(drain) + 3, dict[str, Json]()
     for container in items_at(template, "spec.containers"):

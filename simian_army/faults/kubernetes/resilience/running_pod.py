@@ -1,4 +1,4 @@
-"""Follow and control one test pod: its status, its Events, and what its sidecar measures."""
+"""Control one test pod, and track its status, its Events and its sidecar's measurements."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ class Stopped(SimianError):
 
 
 class Request(NamedTuple):
-    """A finished request or connection, with Unix times on the node. ``error`` is empty if it succeeded."""
+    """A finished request or connection.
+
+    Times are Unix times on the node's clock. ``error`` is empty on success.
+    """
 
     start: float
     end: float

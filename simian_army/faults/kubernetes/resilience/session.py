@@ -57,7 +57,7 @@ class ResiliencePlan(Value):
 
     @property
     def first_dependency(self) -> Dependency | None:
-        """The dependency routed through the first test pod's sidecar; None unless only dependencies are tested."""
+        """The dependency to route through the first test pod's sidecar; None if the plan has other kinds of test."""
         if any(test.name != DEPENDENCY for test in self.report.tests):
             return None
         return next((each for each in self.dependencies if not each.problem), None)
@@ -157,7 +157,7 @@ class Session(Struct):
         def repeat(template: Json) -> Stage:
             retest = check_shutdown(self._start(template), replace(endpoint, lacks_path=False), drain)
             if hooks := self.pod.containers_with_event("FailedPreStopHook", fresh=True):
-                return Stage(f"failed in the preStop hook of container {hooks[0]}", is_complete=False)
+                return Stage(f"the preStop hook of container {hooks[0]} failed", is_complete=False)
             return Stage(retest.evidence, is_complete=retest.is_complete)
 
         return replace(
@@ -190,7 +190,7 @@ class Session(Struct):
         yield stage
         if not endpoint.path:
             remedy = NO_PATH if endpoint.lacks_path else "add --request /PATH if the port serves HTTP"
-            yield Stage(f"testing timeouts and reconnection requires HTTP requests: {remedy}", is_complete=False)
+            yield Stage(f"the timeout and reconnection tests need HTTP requests: {remedy}", is_complete=False)
             return
         if stage.ruled_out:  # otherwise a restart has reset its connections
             stage = dependency_tests.restore(self.pod, dependency, settings.reconnect.total_seconds())

@@ -19,7 +19,7 @@ _DISKS = frozenset(
 )
 _NO_SURGE = (0, "0", "0%")
 _UNSUITABLE = {
-    "statefulset": "the pods of a StatefulSet have their own identity and storage, so an extra pod is unsafe",
+    "statefulset": "each StatefulSet pod has its own identity and storage, so an extra pod is unsafe",
     "daemonset": "a DaemonSet runs one pod on each node, so an extra pod is unsafe",
 }
 
@@ -116,4 +116,4 @@ def _pod_problems(port: KubernetesResiliencePort, namespace: str, template: Json
             claim = port.find_by_name("persistentvolumeclaim", namespace, str(name)) or {}
             is_exclusive = _SHARED_ACCESS.isdisjoint(at(claim, "spec.accessModes") or ())
         if is_exclusive:
-            yield f"its volume {volume.get('name')} is meant for a single writer, and a test pod would be a second one"
+            yield f"its volume {volume.get('name')} is meant for a single writer, so a test pod cannot share it"

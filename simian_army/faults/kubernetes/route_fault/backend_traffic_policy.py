@@ -94,8 +94,8 @@ class TrafficPolicyRoutes(Routes):
             raise Refused(f"{fault.target}: {problem}; check that its routes are attached to a running gateway")
         for condition in accepted:
             if condition.get("status") != "True":
-                problem = f"a gateway has not accepted it: {condition.get('message') or condition.get('reason')}"
-                raise Refused(f"{fault.target}: {problem}")
+                reason = condition.get("message") or condition.get("reason")
+                raise Refused(f"{fault.target}: a gateway has not accepted the policy ({reason})")
 
     def conditions(self) -> list[Json]:
         ancestors = items_at(self.obj, ("status", "ancestors"))

@@ -34,7 +34,8 @@ ROUTES: Mapping[str, type[Routes]] = {
 class RouteFault(KubernetesFault):
     """Delay requests or return errors, in an Istio mesh or an Envoy Gateway.
 
-    - Adds the fault to every HTTP route of the resource, and needs no proxy pods.
+    - Adds the fault to every HTTP or gRPC route of the resource, except a VirtualService's redirects and direct
+      responses. Needs no proxy pods.
     - Takes effect once the resource has the fault and its status shows no error. No requests are measured.
     - Callers cannot be detected, so only the opt-in of the pods behind the routes is checked.
     - See [side effects and restrictions](../guides/latency.md#requests-in-a-mesh-or-gateway).
@@ -65,7 +66,7 @@ class RouteFault(KubernetesFault):
             most=100,
         ),
     }
-    undo = {"fault": "the fault settings that are added to each route", "owners": OWNERS}
+    undo = {"fault": "the fault injection settings that are added to each route", "owners": OWNERS}
     permissions = (
         *allow("get,list,patch", "virtualservices.networking.istio.io"),
         *allow("get,list,patch", "backendtrafficpolicies.gateway.envoyproxy.io"),
@@ -95,7 +96,9 @@ class RouteFault(KubernetesFault):
     def check_params(fault: Fault) -> None:
         """Check that ``status`` and ``grpc_status`` are not both set."""
         if fault.params.get("status") and fault.params.get("grpc_status"):
-            raise Refused(f"{fault.kind}: set either status or grpc_status, not both: a response has only one status")
+            raise Refused(
+                f"{fault.kind}: set either `status` or `grpc_status`, not both, because a response has only one status"
+            )
 
     def prepare(self, fault: Fault) -> Json | None:
         params = read_params(fault, self.params)
@@ -152,7 +155,7 @@ class RouteFault(KubernetesFault):
             )
         accepted = all(condition.get("status") != "False" for condition in conditions)
         said = ", ".join(f"{condition.get('type')} is {condition.get('status')}" for condition in conditions)
-        return Evidence(accepted, f"{in_place}; its status: {said or 'none'}; no request was measured")
+        return Evidence(accepted, f"{in_place}; status conditions: {said or 'none'}; no requests were measured")
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         undo = fault.undo or mark.undo
@@ -180,7 +183,7 @@ def _is_current(condition: Json, obj: Json) -> bool:
 
 
 def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch:
-    """Return the patch that removes each route's fault field if its value is still one of those in ``ours``."""
+    """Return a patch that removes each route's fault field, provided that it still holds a value from ``ours``."""
     fields = [field for field in ROUTES[fault.target.kind](obj).fault_fields() if field.value is not None]
     removed = [field for field in fields if field.value in ours]
     summary = (

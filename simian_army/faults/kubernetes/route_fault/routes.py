@@ -20,7 +20,7 @@ ROUTE_KINDS = ("httproute", "grpcroute")
 
 
 class RequestFault(Value):
-    """The effect on a percentage of requests: a delay in milliseconds, an HTTP or gRPC status, or both."""
+    """The fault to apply to a percentage of requests: a delay in milliseconds, an HTTP or gRPC status, or both."""
 
     latency: int
     status: int
@@ -50,14 +50,14 @@ class Routes(Value):
         raise NotImplementedError
 
     def fault_fields(self) -> Sequence[RouteField]:
-        """Return the fault field of each route that points to pods."""
+        """Return the fault injection field of each route that sends requests to pods."""
         raise NotImplementedError
 
     def service_names(self, port: KubernetesNearPort, fault: Fault) -> Collection[str]:
         """Return the names of the routes' backend Services, which must all be in the target's namespace.
 
         Raises:
-            Refused: a backend is not such a Service, or the routes have no backends.
+            Refused: a backend is not a Service in that namespace, or the routes have no backends.
         """
         raise NotImplementedError
 
@@ -92,7 +92,7 @@ def read_services(port: KubernetesNearPort, fault: Fault, names: Collection[str]
 
 
 def pods_behind(fault: Fault, services: Iterable[Json]) -> list[Selector]:
-    """Select the pods of these Services."""
+    """Return selectors for the pods behind these Services."""
     selectors = (value_at(service, ("spec", "selector")) for service in services)
     return [
         Selector("pod", (fault.target.scope,), labels=selector_to_query({"matchLabels": labels}))

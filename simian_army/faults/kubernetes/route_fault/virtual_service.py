@@ -53,7 +53,8 @@ class VirtualServiceRoutes(Routes):
         for route in routes:
             if other := route.get("delegate"):
                 name = f"{other.get('namespace') or fault.target.scope}/{other.get('name')}"
-                raise Refused(f"{fault.target} delegates routes to the VirtualService {name}; target that one instead")
+                advice = "target that VirtualService instead"
+                raise Refused(f"{fault.target} delegates routes to the VirtualService {name}; {advice}")
         hosts = [
             str(value_at(destination, ("destination", "host")))
             for route in routes
@@ -79,7 +80,7 @@ class VirtualServiceRoutes(Routes):
                 shared = [parent["name"] for parent in references(route, "parentRefs") if is_service(parent)]
                 if not services.isdisjoint(shared):
                     name = f"{kind} {route['metadata']['name']}"
-                    problem = f"the {name} applies to the same Service, and Istio does not define which one wins"
+                    problem = f"the {name} applies to the same Service, and Istio does not define which route wins"
                     raise Refused(f"{fault.target}: {problem}; remove one of the two")
 
     def conditions(self) -> list[Json]:
@@ -87,12 +88,12 @@ class VirtualServiceRoutes(Routes):
 
 
 def _service_name(fault: Fault, host: str) -> str:
-    """Return the name of a destination's Service, which must be in the target's namespace."""
+    """Return the name of the Service that ``host`` refers to. The Service must be in the target's namespace."""
     name, _, domain = host.partition(".")
     if domain in ("", f"{fault.target.scope}.svc.cluster.local"):
         return name
     problem = f"it routes to {host}, but the affected pods can be determined only for Services in its own namespace"
-    raise Refused(f"{fault.target}: {problem}; write Service names without a domain, or choose another VirtualService")
+    raise Refused(f"{fault.target}: {problem}; use Service names without a domain, or choose another VirtualService")
 
 
 def _expect_waypoints(fault: Fault, services: Sequence[Json]) -> None:
@@ -106,4 +107,4 @@ def _expect_waypoints(fault: Fault, services: Sequence[Json]) -> None:
         if labels.get(WAYPOINT, namespace.get(WAYPOINT)) in (None, "", "none"):
             name = service["metadata"]["name"]
             problem = f"the Service {name} is in ambient mode without a waypoint, so Istio ignores its VirtualService"
-            raise Refused(f"{fault.target}: {problem}; deploy a waypoint, and name it in the label {WAYPOINT}")
+            raise Refused(f"{fault.target}: {problem}; deploy a waypoint, and set the label {WAYPOINT} to its name")

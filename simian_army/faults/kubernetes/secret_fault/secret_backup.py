@@ -31,7 +31,7 @@ _COST = {"n": 2**14, "r": 8, "p": 1}
 
 
 def backup_name(target: Target, mark: Mark) -> str:
-    """Return the name of the backup that one fault creates."""
+    """Return the name of the backup Secret for this target and run."""
     return f"simian-army-kept-{mark.run}-{target.id}"
 
 
@@ -69,7 +69,7 @@ def create_backup(secrets: SecretsPort, target: Target, mark: Mark, key: str, va
 
 
 def read_backup(secrets: SecretsPort, target: Target, mark: Mark, key: str, expected_digest: str) -> str | None:
-    """Return the stored value; None if the backup is gone or does not have the expected digest."""
+    """Return the backed-up value; None if the backup is gone or does not have the expected digest."""
     value = value_at(secrets.get_secret(target.scope, backup_name(target, mark)) or {}, ("data", _VALUE))
     if not isinstance(value, str) or not hmac.compare_digest(digest(target, key, value), expected_digest):
         return None
@@ -84,14 +84,14 @@ def delete_backup(secrets: SecretsPort, target: Target, mark: Mark) -> None:
 class LeftoverBackups(Value):
     """Finds a fleet's backup Secrets that remain after all faults have ended. Their values are never read.
 
-    ``finder`` finds Secrets by their metadata; it reports the annotation ``SOURCE_ANNOTATION`` as one of their labels.
+    ``finder`` looks up Secrets by metadata, and reports each Secret's ``SOURCE_ANNOTATION`` as if it were a label.
     """
 
     finder: Finder
     fleet: str
 
     def find(self) -> list[str]:
-        """Return a message for each backup that names it and explains how to restore its value manually."""
+        """Return one message per backup, giving the backup's name and how to restore its value manually."""
         backups = self.finder.find(Selector("secret", labels=f"{RUN_LABEL},{FLEET_LABEL}={self.fleet}"))
         return [_instructions(backup) for backup in sorted(backups, key=lambda backup: (backup.scope, backup.name))]
 
@@ -110,7 +110,7 @@ def _instructions(backup: Target) -> str:
     delete = kubectl("delete secret {} -n {}", backup.name, backup.scope)
     return (
         f"the Secret {backup.scope}/{backup.name} still holds the original value of key {key} in the Secret {name}, "
-        f"which secret-fault (run {run}) changed: restore the value, unless it has already been restored or replaced, "
+        f"which secret-fault (run {run}) changed. Restore the value unless it has already been restored or replaced, "
         "then delete the backup:\n"
         f"    {restore}\n    {delete}"
     )

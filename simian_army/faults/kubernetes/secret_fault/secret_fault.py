@@ -96,7 +96,7 @@ class SecretFault(KeyFault):
         if kind not in TYPES:
             raise Refused(f"{fault.target} has the type {kind}; the supported types are {', '.join(TYPES)}")
         if RUN_LABEL in (value_at(secret, ("metadata", "labels")) or {}):
-            raise Refused(f"{fault.target} is a backup that another {self.name} needs")
+            raise Refused(f"{fault.target} is a backup that another {self.name} run needs")
         expect_mutable(fault, secret)
         before = value_at(secret, ("data", key))
         if not isinstance(before, str):
@@ -160,7 +160,7 @@ class SecretFault(KeyFault):
                 problem = (
                     f"the Secret {_backup_place(fault, mark)}, which held the original value, is gone or was changed"
                 )
-                detail = f"{problem}: correct {change} by hand; the fault's mark will then be removed"
+                detail = f"{problem}; restore {change} manually, and the fault's mark will then be removed"
                 return Evidence(holds=False, detail=detail, code=Code.EDIT_CONFLICT)
         restored = restore_field(self.port, fault, mark, change)
         if restored.holds:
@@ -182,7 +182,7 @@ class _SecretChange(KeyChange):
             return super().undo_patch(obj)
         if self.is_on(obj):
             return UndoPatch([], f"{self} cannot be restored without its backup", blocked=True)
-        return UndoPatch([], f"{self} changed by someone: kept")
+        return UndoPatch([], f"{self} was changed by another user or controller, so it was left as is")
 
 
 def _backup_place(fault: Fault, mark: Mark) -> str:
@@ -209,9 +209,9 @@ def _fit_to_type(fault: Fault, secret: Json, after: str | None) -> str | None:
     """
     kind, key = secret.get("type", "Opaque"), fault.params["key"]
     if kind == "kubernetes.io/ssh-auth" and key == "ssh-privatekey" and not after:
-        raise Refused(f"{fault.target}: a Secret of type {kind} needs {key}: set `value` to a different SSH key")
+        raise Refused(f"{fault.target}: a Secret of type {kind} needs {key}; set `value` to a different SSH key")
     if kind == "kubernetes.io/basic-auth" and after is None and not _has_other_login(secret, key):
-        raise Refused(f"{fault.target}: a Secret of type {kind} needs username or password: use `change: empty`")
+        raise Refused(f"{fault.target}: a Secret of type {kind} needs a username or password; use `change: empty`")
     if key != _DOCKER_KEYS.get(kind):
         return after
     if after is None or not _is_json_object(after or _EMPTY_JSON):

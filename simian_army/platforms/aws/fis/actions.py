@@ -65,7 +65,7 @@ _SPOT_NOTICE = timedelta(minutes=2)
 
 
 class Effect(Value):
-    """An action's effect: whether it ``stops`` instances, and which change ``remains`` after the experiment."""
+    """An action's effect. ``stops`` is True if it stops instances, and ``remains`` describes any lasting change."""
 
     stops: bool
     remains: str = ""
@@ -96,7 +96,7 @@ class Action(Value, rename="camel"):
 
     @property
     def effect(self) -> Effect:
-        """The action's effect, assuming the worst for an unknown action."""
+        """The action's effect. For an unknown action, the worst case is assumed."""
         name, parameters = self.action_id, self.parameters
         if name in _DEGRADING or name in _STOPPING or self.is_passive or self.is_stress:
             return Effect(stops=name in _STOPPING)

@@ -49,7 +49,10 @@ def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Tar
 
 
 class _Reach(Value):
-    """Finds the resources that a template can affect. An unreadable one is an error, because FIS might select it."""
+    """Finds the resources that a template can affect.
+
+    A resource that cannot be read causes an error, because FIS might select it.
+    """
 
     finder: Finder
     storage: Storage
@@ -205,7 +208,7 @@ class _Reach(Value):
         kind = str(obj.get("InterfaceType", ""))
         is_gateway = kind.replace("_", "").lower() in _GATEWAYS
         about = {
-            fis.UNFIT: f"a {kind} in a target subnet, which may carry traffic for other subnets" * is_gateway,
+            fis.UNFIT: f"a {kind} that is in a target subnet and may carry traffic for other subnets" * is_gateway,
             fis.IS_DATABASE: any(str(obj.get(key)).startswith(_DATABASES) for key in ("RequesterId", "Description")),
         }
         return replace(self._of_ec2("network-interface", obj["NetworkInterfaceId"], obj.get("TagSet")), facts=about)
@@ -226,7 +229,7 @@ class _Reach(Value):
         return list(zip(self.finder.targets(self.client, "instance", objs), objs, strict=True))
 
     def _read_databases(self, kind: str, names: Sequence[str]) -> list[Any]:
-        """Return the clusters or instances with these names or ARNs, or all of them if there are no names."""
+        """Return the RDS clusters or instances with these names or ARNs, or all of them if ``names`` is empty."""
         key = "db-cluster-id" if kind == "DBCluster" else "db-instance-id"
         wanted = {"Filters": [{"Name": key, "Values": list(names)}]} if names else {}
         return self.client.each("rds", f"Describe{kind}s", f"{kind}s", **wanted)
@@ -257,7 +260,10 @@ def _as_terminated(instance: Target) -> Target:
 
 
 def _filters(target: TemplateTarget, by_id: str) -> list[list[Obj]]:
-    """Return the filters for each EC2 request. IDs go in a filter, because an ID list fails on any unknown ID."""
+    """Return the filters for each EC2 request.
+
+    IDs are passed in a filter, because a request with a list of IDs fails if any of them is unknown.
+    """
     ids = [arn.rpartition("/")[2] for arn in target.resource_arns]
     return [[{"Name": by_id, "Values": part}] for part in parts(ids)] or [_tag_filters(target, wild=True)]
 

@@ -112,9 +112,10 @@ class Databases(Resources):
 
 
 def health_of_members(group: Group, arn: str, members: Mapping[str, str], parts: Mapping[str, str]) -> Health:
-    """Return the health of a database or cache from the states of its instances (``members``) and other ``parts``.
+    """Return the health of a database or cache from the states of its instances and its other components.
 
-    Both are keyed by name. The first instance represents the target, because a failover takes that instance down.
+    ``members`` maps each instance's name to its state. ``parts`` does the same for other components, such as shards.
+    The first instance represents the target, because a failover takes that instance down.
     """
     ids = {name: f"{arn}/{name}" if number else arn for number, name in enumerate(members)}
     up = frozenset(ids[name] for name, state in members.items() if state in _SERVING)

@@ -86,7 +86,11 @@ class ExperimentTemplates(Resources):
 
 
 def _flaws(obj: Obj) -> dict[str, object]:
-    """Return the facts for conformity rules: the number of stop conditions, and the targets without an opt-in tag."""
+    """Return the facts about a template that conformity rules need.
+
+    ``alarms`` is the number of stop condition alarms. ``unbounded`` lists the template's targets that neither list ARNs
+    nor filter by the opt-in tag.
+    """
     try:
         template = Template.read(obj)
     except ValueError:  # the fault reports the parse error
