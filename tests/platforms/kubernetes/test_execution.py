@@ -74,7 +74,7 @@ def test_a_command_that_failed_says_whether_it_may_have_run(
     answer: Callable[[Request], Answer], error: type[Exception], words: str
 ) -> None:
     with pytest.raises(error, match=words):
-        run(answer, seconds=0.5 if "in time" in words else 30)
+        run(answer, seconds=0.5 if "timed out" in words else 30)
 
 
 def test_without_a_connection_or_the_setting_nothing_is_run() -> None:
