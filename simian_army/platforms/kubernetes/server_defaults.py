@@ -72,12 +72,19 @@ def _container(container: Json) -> Json:
         "resources": {},
         "terminationMessagePath": "/dev/termination-log",
         "terminationMessagePolicy": "File",
-        "imagePullPolicy": "IfNotPresent",
+        "imagePullPolicy": _pull_policy(str(container.get("image") or "")),
     }
     filled = _fill(container, defaults)
     probes = {name: _probe(filled[name]) for name in _PROBES if filled.get(name)}
     ports = {"ports": [_fill(port, {"protocol": "TCP"}) for port in filled["ports"]]} if filled.get("ports") else {}
     return {**filled, **probes, **ports}
+
+
+def _pull_policy(image: str) -> str:
+    """Return `Always` for the tag `latest`, which is implied if the image has neither a tag nor a digest."""
+    name, _, digest = image.partition("@")
+    tag = name.rpartition("/")[2].partition(":")[2]  # a colon before the last slash belongs to the registry's port
+    return "Always" if tag == "latest" or (name and not tag and not digest) else "IfNotPresent"
 
 
 def _probe(probe: Json) -> Json:

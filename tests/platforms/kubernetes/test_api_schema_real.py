@@ -99,6 +99,15 @@ def test_our_defaults_are_those_of_a_real_server(real_cluster: Cluster, resource
     assert _parts(ours) <= _parts(theirs)
 
 
+@pytest.mark.parametrize(
+    "image", ["web", "web:latest", "registry.example:5000/web", "registry.example:5000/web:1", f"web@sha256:{'0' * 64}"]
+)
+def test_pull_policy_depends_on_the_tag(real_cluster: Cluster, image: str) -> None:
+    deployment = copy.deepcopy(example("deployments"))
+    deployment["spec"]["template"]["spec"]["containers"][0]["image"] = image
+    assert _parts(fill_defaults(deployment)["spec"]) <= _parts(dry_run(real_cluster, "deployments", deployment)["spec"])
+
+
 def _parts(value: Any, path: str = "") -> set[str]:
     """Return each simple value with its path, but for amounts, which the server writes in its own way."""
     if isinstance(value, dict):
