@@ -29,7 +29,7 @@ class SourceAnswer(Value):
 
 
 def unreadable(answers: Sequence[SourceAnswer]) -> list[str]:
-    """Return the errors of unreadable fleet-wide sources. If there are any, the fleet's halt state is unknown."""
+    """Return the errors from unreadable fleet-wide halt sources. If there are any, the halt state is unknown."""
     return [answer.trouble for answer in answers if answer.trouble and not answer.source.platform]
 
 

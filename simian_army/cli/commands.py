@@ -26,7 +26,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
     },
     "Inspect (read-only)": {
         "plan": "Show upcoming runs and the faults that each would inject.",
-        "why": "Explain why a target can or cannot get a fault.",
+        "why": "Explain why faults are allowed or denied on a target.",
         "status": "Show the agent, halts and active faults.",
         "ready": "Check whether a workload can be released now.",
         "audit": "Show the events in the ledger (the audit log).",

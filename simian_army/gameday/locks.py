@@ -64,7 +64,7 @@ class DayLocks(Value):
             self._file_lock(name).path.unlink()
 
     def is_kept(self, day: GameDayProgress) -> bool | None:
-        """Return whether a process is leading the game day; None if that cannot be determined from this machine."""
+        """Return whether a live process holds the game day's lock; None if that cannot be determined from here."""
         if day.is_lock_shared and self.on_server:
             try:
                 return self.on_server(day.lock).is_taken()

@@ -1,4 +1,4 @@
-"""Format metric results consistently for tables, pages and totals across releases."""
+"""Format metric results, so that they read the same in terminal tables and in reports."""
 
 from __future__ import annotations
 

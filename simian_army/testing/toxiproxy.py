@@ -73,7 +73,7 @@ class LinkWorld:
         return sum(write.code < 300 and write.user_agent != _ADMIN_AGENT for write in self._server.writes)
 
     def asked(self) -> list[tuple[str, ...]]:
-        """Return an empty list, because toxiproxy has no permissions."""
+        """Return the permissions that the requests required: none, because toxiproxy has no access control."""
         return []
 
     def always(self) -> Collection[tuple[str, ...]]:

@@ -28,7 +28,7 @@ _CANNOT_START = ("CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "Cr
 
 
 class Rollout(Value):
-    """A change of a workload's pod template, from the release ``old`` to ``new``.
+    """A change to a workload's pod template, from release ``old`` to release ``new``.
 
     ``overtook`` is True if the rollout of ``old`` was unfinished when last seen, so the old pods may never have run.
     """

@@ -52,7 +52,7 @@ class Resources(ABC):
         """Convert a description from ``get`` to a target."""
 
     def tags_to_select(self, target: Target) -> Mapping[str, str] | None:
-        """Return the tags to match a selector against, or None if they are unknown. Unknown tags count as a match."""
+        """Return the tags to match a selector against, or None if they are unknown, which counts as a match."""
         return target.labels
 
     def health(self, region_client: RegionClient, group: Group) -> Health:
