@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import logging
 import os
+import threading
 import urllib.request
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -34,6 +35,8 @@ ACCOUNT = "123456789012"
 SEEDING = "simian-seed"
 """The user agent of the requests that create the demo's instances. They are not recorded."""
 
+# moto is not thread-safe: describing instances fails while another request changes their tags.
+_MOTO_LOCK = threading.Lock()
 _READS = ("Describe", "Get", "List", "AssumeRole")
 _AMIS = "MOTO_EC2_LOAD_DEFAULT_AMIS"
 _RESET_TIMEOUT = 10  # seconds
@@ -156,5 +159,7 @@ class _Front(Value):
 
     def _ask_moto(self, environ: Env, body: bytes) -> HttpAnswer:
         head: list[Any] = []
-        content = b"".join(self.moto({**environ, "wsgi.input": io.BytesIO(body)}, lambda *given: head.extend(given)))
+        environ = {**environ, "wsgi.input": io.BytesIO(body)}
+        with _MOTO_LOCK:
+            content = b"".join(self.moto(environ, lambda *given: head.extend(given)))
         return HttpAnswer(int(head[0].split()[0]), head[1], content)
