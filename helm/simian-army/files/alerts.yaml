@@ -45,5 +45,5 @@ groups:
           * on (job, instance) group_left (fleet) simian_build_info{fleet=~".+"}) > 0
         labels: {severity: info}
         annotations:
-          summary: Workloads in this namespace violate this conformity rule.
+          summary: Workloads violate a conformity rule. See the namespace and rule labels.
           runbook: docs/guides/conformity.md#scheduled-checks
