@@ -48,11 +48,7 @@ def check_rollback(cluster: Kubernetes, namespace: str, workload: Json, template
     kept = sorted(_removed_fields(template, current, "")) if _is_merged_by_client(workload) else []
     warnings = (
         ("could not verify that these required objects still exist", unchecked),
-        (
-            "the next `kubectl apply` or `helm upgrade` will keep these restored fields "
-            "even if the manifest omits them",
-            kept,
-        ),
+        ("`kubectl apply` and `helm upgrade` will keep these restored fields even if the manifest omits them", kept),
         ("a rollback does not undo changes to", shared),
     )
     return tuple(one_line(f"{text}: {join_first(items, MAX_NAMED)}", 400) for text, items in warnings if items)

@@ -157,7 +157,7 @@ class Fis(Value):
             yield "a target subnet contains a database or cache, whose standby and recovery are not checked"
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
-            yield "the injected API errors affect everything that uses the role, but only the role's own opt-in is checked"
+            yield "the injected API errors affect everything that uses the role, but only the role's opt-in is checked"
         if fis.FUNCTION in types:
             yield "the experiment has no effect on functions without the FIS Lambda extension"
 
