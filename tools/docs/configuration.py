@@ -52,9 +52,12 @@ PLURALS = {
     "number": "numbers",
     "string": "strings",
     "phase": "phases",
+    "map": "maps",
     "number or percentage": "numbers or percentages",
 }
 UNITS = {"d": 86400, "h": 3600, "m": 60, "s": 1}
+RELATIVE_PATH = re.compile(r" (The path is|Paths are) relative to the configuration file\.")
+"""The page states this once, under "Value formats"."""
 
 
 def sections() -> dict[str, type[Section]]:
@@ -85,7 +88,7 @@ def part(name: str) -> str:
         if key in shared and key not in vars(section)["__annotations__"]:  # the table of that section has it
             continue
         default = "required" if field.default is REQUIRED else _quoted(field.default)
-        rows.append((f"`{field.alias}`", _type(field), default, field.description))
+        rows.append((f"`{field.alias}`", _type(field), default, RELATIVE_PATH.sub("", field.description)))
     if not any(default for _, _, default, _ in rows):
         return table(("key", "type", "meaning"), ((key, kind, meaning) for key, kind, _, meaning in rows))
     return table(("key", "type", "default", "meaning"), rows)

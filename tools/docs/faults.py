@@ -11,6 +11,7 @@ from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, STAYS, FaultOpt
 from simian_army.core.params import show
 from simian_army.core.plugins import Plugin
 from simian_army.core.ports.toxiproxy import PARAMS as DISTURBANCES
+from simian_army.faults.kubernetes.common.evictions import GRACE
 from simian_army.platforms.aws.zonal_shifts import SHIFTS
 from tools.built_in import built_in_faults
 from tools.docs.tables import DOCS, table
@@ -18,19 +19,20 @@ from tools.docs.tables import DOCS, table
 PAGE = DOCS / "reference/faults.md"
 TESTS = DOCS.parent / "tests/faults/README.md"
 ON_REAL_NODE = ("e2e/test_real_node.py", "helm/test_install_node.py", "latency/test_service_latency.py")
-ALL_DISTURBANCES = "It accepts all [toxic parameters](#toxic-parameters)"
 STOPS = {NOBODY: "", BLAST_RADIUS: "everything that must opt in", "target": "the target"}
 PLATFORMS = {"kubernetes": "Kubernetes", "aws": "AWS", "toxiproxy": "toxiproxy"}
 
 
 def part(name: str) -> str:
-    """Return ``summary PLATFORM``, ``faults PLATFORM`` or ``disturbances``, or for the other page ``tests``."""
+    """Return ``summary PLATFORM``, ``faults PLATFORM``, ``disturbances``, ``grace``, or the other page's ``tests``."""
     if name == "tests":
         return table(
             ("fault", "tested on"), ((f"`{plugin.name}`", _tested(plugin)) for plugin in built_in_faults().values())
         )
     if name == "disturbances":
         return _parameters(DISTURBANCES)
+    if name == "grace":
+        return _parameters({"grace": GRACE})
     what, platform = name.split()
     kinds = [plugin for plugin in built_in_faults().values() if _of(plugin).platform == platform]
     if what == "summary":
@@ -68,18 +70,25 @@ def _targets(plugin: Plugin) -> str:
 
 def _section(plugin: Plugin, shared: Collection[Sequence[str]]) -> str:
     summary, _, notes = (inspect.getdoc(_of(plugin)) or "").partition("\n\n")
+    facts = table(("target", _targets(plugin)), [*_facts(plugin, shared), *_parameter_rows(plugin)])
+    return "\n\n".join(filter(None, [f"### {plugin.name}", summary.replace("\n", " "), facts, notes]))
+
+
+def _parameter_rows(plugin: Plugin) -> Iterator[Sequence[str]]:
+    """Yield a row for each of a fault's parameters, with links for those that have their own section."""
     parameters = FaultOptions.of(_of(plugin)).params
     disturbs = parameters.items() >= DISTURBANCES.items()
-    own = {name: param for name, param in parameters.items() if not disturbs or name not in DISTURBANCES}
-    parts = [
-        f"### {plugin.name}",
-        summary.replace("\n", " "),
-        table(("target", _targets(plugin)), _facts(plugin, shared)),
-        f"{ALL_DISTURBANCES}{', and these:' if own else '.'}" if disturbs else "",
-        _parameters(own) if own else "",
-        notes,
-    ]
-    return "\n\n".join(filter(None, parts))
+    if disturbs:
+        yield "`latency` and others", "all [toxic parameters](#toxic-parameters)"
+    for name, param in parameters.items():
+        if param == GRACE:
+            yield f"`{name}`", "[grace period](#grace-period)"
+        elif not disturbs or name not in DISTURBANCES:
+            key, values, default, meaning = _parameter((name, param))
+            if default and not param.required:
+                default = f"default {default}"
+            details = "; ".join(filter(None, [values, default]))
+            yield key, f"({details}) {meaning}" if details else meaning
 
 
 def _parameters(params: Mapping[str, Any]) -> str:
@@ -122,7 +131,7 @@ def _first(method: Any) -> str:
 
 def _down(kind: Any) -> str:
     by = getattr(kind, "unavailable_for", None) or getattr(kind, "most_unavailable", None)
-    return _first(by) if by else STOPS[FaultOptions.of(kind).unavailable]
+    return _first(by).removeprefix("what counts as unavailable: ") if by else STOPS[FaultOptions.of(kind).unavailable]
 
 
 def _tested(plugin: Plugin) -> str:
@@ -145,7 +154,10 @@ def _permissions(said: Sequence[Sequence[str]]) -> str:
         what, verb = _split(one)
         if verb not in grouped.setdefault(what, []):
             grouped[what].append(verb)
-    return "; ".join(f"{what}: {' '.join(verbs)}" for what, verbs in grouped.items()) or "none"
+    resources: dict[str, list[str]] = {}
+    for what, verbs in grouped.items():
+        resources.setdefault(" ".join(verbs), []).append(what)
+    return "; ".join(f"{', '.join(names)}: {verbs}" for verbs, names in resources.items()) or "none"
 
 
 def _split(permission: Sequence[str]) -> tuple[str, str]:
