@@ -37,8 +37,8 @@ def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) 
     generation = deployment["metadata"].get("generation")
     if isinstance(generation, int) and (not isinstance(observed, int) or observed < generation):
         detail = (
-            "the mark was removed, but the Deployment's controller has not observed the change yet and may still "
-            "copy the mark to a ReplicaSet"
+            "the annotation that marks the fault was removed, but the Deployment controller has not observed the "
+            "change yet and may still copy the annotation to a ReplicaSet"
         )
         return Evidence(holds=False, detail=detail, under_way=True)
     selector = selector_to_query(deployment["spec"].get("selector"))
@@ -50,7 +50,7 @@ def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) 
                 continue
             except Conflict as error:
                 return Evidence(
-                    holds=False, detail=f"a copy of the mark remains on a ReplicaSet: {error}", under_way=True
+                    holds=False, detail=f"a ReplicaSet still has the fault annotation: {error}", under_way=True
                 )
     return None
 

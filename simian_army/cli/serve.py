@@ -36,7 +36,7 @@ def _serve(loaded: LoadedConfig, stop: threading.Event) -> LoadedConfig | None:
     settings, clock, changed = loaded.settings, SystemClock(), list[LoadedConfig]()
     if settings.serve.at is None:
         raise ConfigError(
-            [loaded.mistake("serve.listen", "is empty, so the server cannot start", "use 127.0.0.1:9106")]
+            [loaded.mistake("serve.listen", "is empty, so the server cannot start", "for example, use 127.0.0.1:9106")]
         )
     watcher = ConfigWatcher(loaded, load_for_serving, _note_refusal, changed.append, on_return=lambda: None)
     with ExitStack() as closing:
@@ -49,4 +49,4 @@ def _serve(loaded: LoadedConfig, stop: threading.Event) -> LoadedConfig | None:
 
 
 def _note_refusal(error: SimianError) -> None:
-    warn("the new configuration was rejected; the previous one stays in use", why=str(error))
+    warn("the new configuration was rejected; still using the previous configuration", why=str(error))

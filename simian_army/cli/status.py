@@ -177,7 +177,7 @@ def _gone_targets(context: Context, pending: Sequence[PendingApproval]) -> froze
     if not pending or context.loaded.settings.platforms.embedded:  # embedded platforms belong to another process
         return frozenset()
     try:
-        with output.working("looking for the targets ..."), ExitStack() as closing:
+        with output.working("checking that the targets still exist ..."), ExitStack() as closing:
             platforms = connect(context.loaded, context.clock, closing).platforms
             for fault in pending:
                 platform = platforms.get(fault.fault.target.platform)
@@ -220,18 +220,18 @@ def _find_agent(context: Context) -> tuple[Leader | None, str]:
 def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
     """Describe whether the running agent injects real faults or is in dry-run mode."""
     if agent is None:
-        return "cannot determine whether faults are being injected" if error else "no agent, so no scheduled faults"
+        return "cannot determine whether faults are being injected" if error else "no agent to run scheduled faults"
     if agent.config is None:
-        return "faults may be real"
+        return "mode unknown: faults may be real"
     if agent.config.dry_run:
         return "dry run: nothing is changed"
     may_inject = has_monkeys or agent.config.by_command or "monkeys" in agent.config.different
-    return "live: faults are real" if may_inject else "live, but no monkey injects faults"
+    return "live: faults are real" if may_inject else "live, but no monkeys are configured"
 
 
 def _agent_text(agent: Leader | None, error: str, now: datetime, zone: tzinfo) -> str:
     if error or agent is None:
-        return f"unknown: {error}" if error else f"not running; `{simian('run')}` starts it"
+        return f"unknown: {error}" if error else f"not running; start it with `{simian('run')}`"
     seen = str(agent.holder.get("beat"))
     with suppress(ValueError):  # some lease stores do not record a heartbeat time
         seen = output.near(datetime.fromisoformat(seen), now, zone)
@@ -239,7 +239,7 @@ def _agent_text(agent: Leader | None, error: str, now: datetime, zone: tzinfo) -
     if agent.config is None:
         return f"{about}, running an older version that does not report its configuration"
     if agent.config.by_command:
-        return f"not running; {about} is injecting faults with a command such as `simian once`"
+        return f"not running, but {about} is injecting faults with a one-off command such as `simian once`"
     return about
 
 
@@ -250,7 +250,7 @@ def _summary(faults: Sequence[KnownFault], watchdog: WatchdogState, *, is_remote
     """Describe how many faults are active, and where that number comes from."""
     count = output.count(len(faults), "fault") if faults else "no faults"
     if is_remote:
-        return f"at least {count}" if faults else "unknown without the agent's ledger"
+        return f"at least {count}" if faults else "unknown (cannot read the agent's ledger)"
     if watchdog.error:
         return f"{count} in the ledger; the watchdog's records cannot be read: {watchdog.error}"
     return count if faults else f"{count}, according to the ledger and the watchdog's records"
@@ -265,7 +265,9 @@ def _print_faults(
     unknown = sum(fault.phase == BY_RECORD for fault in faults)
     if unknown:
         output.say(
-            f"Faults found only in the watchdog's records ({watchdog.place}), not in the ledger: {unknown}.", "red"
+            f"{output.count(unknown, 'fault')} found in the watchdog's records ({watchdog.place}) "
+            "but not in the ledger.",
+            "red",
         )
     held = [fault for fault in faults if fault.is_held]
     if not held:
@@ -279,11 +281,11 @@ def _print_faults(
         some = f"{len(held)} of these faults; the others do not need to be reverted"
         which = "these faults" if len(held) == len(faults) else some
         output.say(
-            f"The watchdog has reverted {which}. `{simian('revert --all')}` verifies and closes the reverted faults."
+            f"The watchdog has reverted {which}. To verify this and update the ledger, run `{simian('revert --all')}`."
         )
     elif watchdog.runs and any(fault.is_overdue(now) for fault in held):
         output.say(
-            "No agent is running. The watchdog keeps retrying the revert; "
+            "No agent is running. The watchdog is still retrying the revert; "
             f"to retry now, run `{simian('revert --all')}`.",
             "red",
         )
@@ -302,7 +304,7 @@ def _row(fault: KnownFault, now: datetime, zone: tzinfo) -> Sequence[str]:
         phase, end = "reverted", f"by the watchdog: {fault.proof}"
     elif not fault.is_held:
         phase = "injected" if fault.phase == Phase.OBSERVED else phase
-        end = f"waiting for {fault.group or 'it'} to recover"
+        end = f"waiting for {fault.group or 'the target'} to recover"
     elif fault.is_overdue(now) and fault.phase != Phase.STUCK:
         phase = "overdue"
     elif fault.phase == Phase.OBSERVED:
@@ -314,11 +316,11 @@ def _print_watchdog_errors(faults: Sequence[KnownFault]) -> None:
     """Print why the watchdog cannot revert these faults, with a repair command unless one was already printed."""
     for fault in faults[:MOST_OVERDUE]:
         error = one_line(fault.watchdog_error, 500)
-        section("overdue", [f"{fault.kind} on {fault.place}: the watchdog cannot revert it: {error}"], "red")
+        section("overdue", [f"{fault.kind} on {fault.place}: the watchdog's revert failed: {error}"], "red")
         if fault.phase != Phase.STUCK:
             _print_repair(*fault.repair(fault.failure))
     if len(faults) > MOST_OVERDUE:
-        section("overdue", [f"{len(faults) - MOST_OVERDUE} more; --json lists all errors"], "red")
+        section("overdue", [f"{len(faults) - MOST_OVERDUE} more not shown; use --json to list all errors"], "red")
 
 
 def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]]:
@@ -336,7 +338,7 @@ def _print_stuck(intent: AuditEvent, failure: RevertFailure, indent: int) -> Non
     output.say(f"{'left':<{indent}}{data.fault} on {target_name(intent)}: {failure.reason}", "red", hang=indent + 2)
     if data.platform == "kubernetes":
         _print_repair(*failure.repair(data.target_kind, data.scope, data.name))
-    output.say(f"{margin}To keep the change and close the fault:")
+    output.say(f"{margin}To close the fault without reverting it:")
     output.command(simian("revert {} --force --reason TEXT", intent.run), indent)
 
 

@@ -34,7 +34,7 @@ def suggest(
     """
     with (
         open_context(read_config_for_reading(config)) as context,
-        output.working("checking what could be tested ..."),
+        output.working("finding faults to suggest ..."),
         build_fleet(context) as fleet,
     ):
         cooldown = fleet.context.loaded.settings.safety.budget.cooldown
@@ -52,6 +52,6 @@ def suggest(
         raise UsageError(f"{file} cannot be written: {error.strerror}") from error
     if suggestion.note:
         output.note(suggestion.note.strip())
-    output.say(f"Wrote {file}. To rehearse it and then run it:")
+    output.say(f"Wrote {file}. To do a dry run and then a real run:")
     output.command(simian("gameday {} --dry-run", str(file)))
     output.command(simian("gameday {}", str(file)))

@@ -54,7 +54,9 @@ def test(
     *,
     request: Annotated[
         str,
-        typer.Option("--request", metavar="PATH", help="Path to request. Default: the annotation simian-army/request."),
+        typer.Option(
+            "--request", metavar="PATH", help="URL path to test. Default: the simian-army/request annotation."
+        ),
     ] = "",
     port: Annotated[
         str,
@@ -116,7 +118,7 @@ def test(
 def _headers(lines: Sequence[str]) -> dict[str, str]:
     for line in lines:
         if ":" not in line:
-            raise UsageError(f"--header {quoted(line)} has no value; write 'Name: value'")
+            raise UsageError(f"--header {quoted(line)} has no value; expected 'Name: value'")
     return {name.strip(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
 
 

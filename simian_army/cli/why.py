@@ -92,7 +92,7 @@ def why(
             _print_last_fault(last, fleet.monkeys.zone)
             _print_announced(announced, found, fleet.monkeys.zone)
     if opt_out and not as_json and not (isinstance(found, Target) and has_opted_out(found)):
-        output.say("To exclude it from all faults:", "bold")
+        output.say("To opt out of all faults:", "bold")
         output.remedy(opt_out, "", 2)
 
 
@@ -110,7 +110,7 @@ def _resolve(report: WhyReport, name: str, not_covered: str, weaknesses: Sequenc
             if is_called(name, each.target):
                 return each.target
         searched = f" ({not_covered})" if not_covered else ""
-        advice = "if you named a deleted pod, name its workload instead to see the last fault"
+        advice = "if this is a deleted pod, specify its workload instead to see the most recent fault"
         raise UsageError(f"{error}{searched}; {advice}") from error
 
 
@@ -174,9 +174,9 @@ def _print_owner(target: Target, receivers: Sequence[str], commands: CommandBuil
     """Print the target's owner and whether they are notified. ``commands`` is None if no notifier lists owners."""
     owner = next(iter(owners_of(target)), "")
     if owner and receivers:
-        output.say(f"Its owner, {owner}, is notified of faults through {' and '.join(receivers)}.")
+        output.say(f"The target's owner ({owner}) is notified of faults through {' and '.join(receivers)}.")
     elif owner:
-        output.say(f"Its owner, {owner}, is not notified of faults: no entry in `notices` lists this owner.")
+        output.say(f"The target's owner ({owner}) is not notified of faults: no `notices` entry lists this owner.")
     elif commands and (change := owned(target, commands)):
         output.say("This target has no owner to notify. To set an owner:")
         output.remedy(change, "", 2)
@@ -221,7 +221,7 @@ class _Printer(Value):
             output.say(f"{answer.entry}: does not select this target; it selects {selected}", "bold")
             kinds = {selector.kind for selector in answer.selectors}
             if target.kind in kinds:
-                output.say(f"  To include it, change the `select` section of the monkey {answer.entry}.", "yellow")
+                output.say(f"  To include this target, edit `select` for the monkey {answer.entry}.", "yellow")
             elif "node" in kinds and target.platform == "kubernetes":
                 output.say("  This target's pods can still be affected by a fault on their node.", "yellow")
         elif not answer.fault:
@@ -230,7 +230,7 @@ class _Printer(Value):
             for finding in answer.findings:
                 print_finding(finding)
         else:
-            result = _result(answer) if answer.allowed else "cannot get a fault now"
+            result = _result(answer) if answer.allowed else "cannot be targeted now"
             output.say(f"{answer.entry}: {answer.target} {result} ({answer.use}, {answer.fault})", "bold")
             self._print_verdicts(answer.verdicts)
             for warning in answer.warnings:
@@ -285,7 +285,7 @@ class _Printer(Value):
             self._print_what_helps(answer)
         shown = len({(answer.target.group or answer.target.id) for answer in part.answers if answer.target})
         if part.groups > shown:
-            output.say(f"  and {part.groups - shown} more groups; `{simian('why GROUP')}` explains one")
+            output.say(f"  and {part.groups - shown} more groups; for details, run `{simian('why GROUP')}`")
         if any(answer.findings for answer in part.answers):
             output.remedy(simian("why TARGET -n {}", scope), "to see a target's findings", 2)
         if runs := next((answer.later for answer in part.answers if answer.later), ()):
@@ -313,11 +313,11 @@ def _print_verdict(verdict: Verdict, indent: str = "") -> None:
     output.say(f"  {indent}{word}  {verdict.guard}: {explain(verdict)}", style, hang=len(indent) + 11)
 
 
-BY_APPROVAL = ", once it is approved"
+BY_APPROVAL = ", subject to approval"
 
 
 def _result(answer: MonkeyAnswer) -> str:
-    return f"can get a fault now{BY_APPROVAL if answer.approval else ''}"
+    return f"can be targeted now{BY_APPROVAL if answer.approval else ''}"
 
 
 def _group_results(part: PlaceAnswer) -> Iterator[tuple[MonkeyAnswer, str]]:

@@ -57,7 +57,7 @@ def _refusal(method: str, headers: Headers) -> str:
     if not _is_loopback(host):  # DNS rebinding: another site may have pointed its own name at 127.0.0.1
         return "the console is only served at localhost, 127.0.0.1 and [::1]"
     if method not in ("GET", "HEAD"):
-        return "" if headers.get("origin") == f"http://{host}" else "only the console's own pages may make changes"
+        return "" if headers.get("origin") == f"http://{host}" else "cross-origin requests cannot make changes"
     is_foreign = headers.get("sec-fetch-site") in ("cross-site", "same-site")
     if is_foreign and headers.get("sec-fetch-dest") != "document":
         return "other sites may link to the console, but not load it as an embedded resource"
@@ -83,6 +83,6 @@ async def read_form(request: Request, token: str) -> Mapping[str, str]:
     """
     fields = dict(parse_qsl((await read_body(request)).decode(errors="replace")))
     if not has_secret(fields.pop("token", ""), token):
-        raise HTTPException(HTTPStatus.FORBIDDEN, "the console has restarted since this page loaded; reload it")
+        raise HTTPException(HTTPStatus.FORBIDDEN, "the console has restarted since this page loaded; reload the page")
     values = {**fields, **request.query_params}
     return {**values, "reason": one_line(values.get("reason", ""), LONGEST_REASON)}

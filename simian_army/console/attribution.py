@@ -24,14 +24,23 @@ from simian_army.results.model import Result
 from simian_army.results.record import FaultRecord, read_record
 
 MARGIN = timedelta(minutes=5)
-"""How close to the queried time a fault must be to count. Alerts are delayed, and people recall times only roughly."""
+"""A fault within this margin of the queried time is a match.
+
+The margin allows for delayed alerts, and for users who remember the time only roughly.
+"""
 
 AROUND = timedelta(days=1)
-"""How far before and after the time other faults on the workload are listed. No fault is planned to last longer."""
+"""The window on each side of the queried time in which to list the workload's other faults.
+
+No fault has a planned duration longer than this.
+"""
 
 
 class Asked(Value):
-    """What the user searched for: ``targets`` and their workloads, or a whole ``namespace`` on a ``platform``."""
+    """The subject of a user's search.
+
+    It is either a list of ``targets`` with their workloads, or a whole ``namespace`` on a ``platform``.
+    """
 
     label: str
     targets: Sequence[Target] = ()

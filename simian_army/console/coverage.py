@@ -14,10 +14,10 @@ from simian_army.report import coverage as text
 from simian_army.results.coverage import NOT_OPTED_IN, STATES, Coverage, WorkloadCoverage
 
 MAX_AGE = 60.0
-"""Seconds after which the workloads are listed again. A new result in the ledger refreshes the table immediately."""
+"""How long the list of workloads is cached, in seconds. New results in the ledger still appear immediately."""
 
 PATIENCE = 1.0
-"""The seconds that a page waits for a refresh. The page also has the stop buttons, so it must not wait long."""
+"""How long a page waits for fresh coverage data, in seconds. A long wait would delay the page's stop buttons."""
 
 MAX_ROWS = 100
 """The maximum number of rows to show. It is limited because the whole page is resent whenever a countdown changes."""

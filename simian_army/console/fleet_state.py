@@ -41,7 +41,7 @@ T = TypeVar("T")
 
 
 class SharedReading(Struct, Generic[T]):
-    """Calls ``read`` in a background thread, one call at a time, and shares the result among all callers."""
+    """Runs ``read`` in a background thread and shares its result among all callers. Only one read runs at a time."""
 
     clock: Clock
     read: Callable[[], T]
@@ -97,9 +97,9 @@ class FleetState(Value):
         if self.watchdog.error:
             yield f"the watchdog's records cannot be read: {self.watchdog.error}"
         if error := self.leader_error or self.forgotten_error:
-            yield f"cannot check for another ledger: {error}"
+            yield f"cannot check whether faults were recorded in another ledger: {error}"
         if self.leader and self.leader.config is None:
-            yield f"{self.leader.name} leads this fleet with a different ledger, or runs an older version"
+            yield f"the current leader, {self.leader.name}, uses a different ledger or runs an older version"
         yield from (f"{each}: {each.advice}" for each in self.forgotten if each.in_force)
 
 
@@ -109,7 +109,7 @@ def fleet_halt_in(answers: Sequence[SourceAnswer]) -> Halt | None:
 
 
 class Readings(Value):
-    """The cached background reads from which a console builds the ``FleetState``."""
+    """The console's cached data sources. Each is read in the background and supplies part of the ``FleetState``."""
 
     context: Context
     leader: SharedReading[Leader | None]

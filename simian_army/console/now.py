@@ -32,7 +32,7 @@ LATELY = timedelta(hours=1)
 """How long a fault remains listed after it has ended."""
 
 MOST = 20
-"""The maximum number of rows in each list. The rest are only counted."""
+"""The maximum number of rows in each list. For any further rows, the page shows only a count."""
 
 
 class OpenRun(Value):
@@ -120,7 +120,7 @@ def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> A
         by = f" Started by {runs[0].by}." if len(runs) == 1 and runs[0].by else ""
         return Answer("Fault active.", f"{what}, {_until(context, runs)}.{by}", "failed", doubts)
     if doubts:
-        return Answer("Unknown.", "This ledger has no active faults, but it may be incomplete.", "inconclusive", doubts)
+        return Answer("Unknown.", "The ledger shows no active faults but may be incomplete.", "inconclusive", doubts)
     return Answer("No active faults.", "Checked the ledger and the watchdog's records.")
 
 
@@ -153,7 +153,7 @@ def _harm_left(context: Context) -> Iterator[str]:
 
 def _until(context: Context, runs: Sequence[OpenRun]) -> str:
     if any(run.is_stuck for run in runs):
-        return "and a revert keeps failing"
+        return "with repeated revert failures"
     last = max((run.ends for run in runs if run.ends), default=None)
     if last is None:
         return f"until {join_first([run.recovering for run in runs], 2)} has recovered"
@@ -195,9 +195,11 @@ def _tasks(context: Context, in_ledger: Sequence[tuple[AuditEvent, Phase]]) -> I
     now, ledger = context.clock.now(), context.ledger
     for run in dict.fromkeys(intent.run for intent, phase in in_ledger if phase is Phase.STUCK):
         why = detail_of(next(ledger.read({"run": run, "phase": Phase.STUCK}, newest_first=True), None))
-        give_up = Advice("To give up and leave the change in place", simian("revert {} --force --reason TEXT", run))
+        give_up = Advice("To close the fault without reverting it", simian("revert {} --force --reason TEXT", run))
         yield Task(
-            f"A fault cannot be reverted: {why}", run, [Advice("To see what remains", simian("status")), give_up]
+            f"A fault cannot be reverted: {why}",
+            run,
+            [Advice("To see what was not reverted", simian("status")), give_up],
         )
     for attempt in ledger.attempts(now):
         if attempt.stopped:
@@ -229,11 +231,11 @@ def _agent_text(around: FleetState, *, holds_faults: bool, is_overdue: bool) -> 
         return f"Cannot determine whether an agent is running: {around.leader_error}."
     if leader is None:
         watchdog = (
-            " A revert is overdue; the watchdog keeps trying."
+            " A revert is overdue; the watchdog is still retrying."
             if is_overdue
             else " The watchdog will revert each fault at its deadline."
         )
-        ends = watchdog if around.watchdog.runs else " No watchdog is running either, so stop the faults here."
+        ends = watchdog if around.watchdog.runs else " No watchdog is running either, so stop the faults on this page."
         return (
             "No agent uses this ledger."
             f"{ends if holds_faults else ' If your agent runs in a cluster, open its console.'}"

@@ -49,7 +49,7 @@ class ResilienceButton(Struct):
         """
         group, test = visit.values.get("id", ""), _StartedTest()
         if group.count("/") != 2 or not group.isprintable():
-            raise UsageError(f"{quoted(group)} is not a workload")
+            raise UsageError(f"{quoted(group)} is not a valid workload ID; expected NAMESPACE/KIND/NAME")
         namespace, kind, name = group.split("/")
 
         def run() -> Result:

@@ -87,7 +87,9 @@ def _stop_namespace(visit: Visit) -> Answer:
     reverts = [in_background(partial(_revert, visit, run)) for run in sorted(runs)]
     answer = _answer([_result_of(revert.result) for revert in reverts], f"namespace {namespace}")
     keep_out = kubectl("annotate namespace {} {}", namespace, f"{HALT}=stop")
-    return replace(answer, lines=[*answer.lines, f"New faults can still start there. To block them: `{keep_out}`"])
+    return replace(
+        answer, lines=[*answer.lines, f"New faults can still start in this namespace. To block them: `{keep_out}`"]
+    )
 
 
 def _stop_everything(visit: Visit) -> Answer:
@@ -108,8 +110,8 @@ def _stop_everything(visit: Visit) -> Answer:
     lines, result = [*answer.lines], f"{answer.word} {answer.text}"
     leader, error = visit.console.readings.leader.begin()()
     if halted.event and leader and leader.config is None:
-        text = f"which {leader.name} might not be using. Halt that agent from its own console. {result}"
-        return Answer("Halted in this ledger,", text, "failed" if left.held else "inconclusive", lines)
+        text = f"{leader.name} may be using a different ledger. Halt that agent from its own console. {result}"
+        return Answer("Halted in this ledger only:", text, "failed" if left.held else "inconclusive", lines)
     if halted.event is None:
         lines.append(
             f"The halt is stored in {halt_file(loaded).where}, so it only affects agents with this configuration."
@@ -141,7 +143,7 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
         done, loaded = list[RevertedFault](), visit.console.context.loaded
         rest = revert_without_ledger(loaded, run, reverted_by(visit.actor, reason), done.append)
         ended = [f"{each.orphan.fault.target}: reverted. Verified: {each.proof.detail}" for each in done]
-        note = f"The ledger is unavailable ({error}), so marks and the watchdog's records were used to find the faults."
+        note = f"The ledger is unavailable ({error}); used the targets' fault marks and the watchdog's records instead."
         return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
 
 
@@ -165,7 +167,7 @@ def _answer(results: Sequence[_Left], of: str) -> Answer:
     if held:
         return Answer("Not reverted yet:", f"{counted(held, 'fault')} in {of}.", "failed", lines)
     if doubts:
-        return Answer("Unknown", f"whether all faults in {of} are reverted.", "inconclusive", lines)
+        return Answer("Unknown:", f"cannot confirm that all faults in {of} were reverted.", "inconclusive", lines)
     if not ended:
         return Answer("Nothing to revert.", f"No faults were active in {of}.", lines=lines)
     return Answer("Stopped", f"{counted(len(ended), 'fault')} in {of}.", lines=lines)
@@ -187,7 +189,7 @@ def _resume(visit: Visit) -> Answer:
 
     if resumed.is_still_halted:
         return Answer("Still halted.", "", "failed", list(left()))
-    word = "The halt is lifted." if resumed.was_halted else "The fleet was not halted."
+    word = "The halt has been lifted." if resumed.was_halted else "The fleet was not halted."
     return Answer(word, "Faults can start again.", lines=list(left()))
 
 

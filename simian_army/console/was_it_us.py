@@ -47,7 +47,10 @@ MOST = 10
 EARLIEST = datetime(2000, 1, 1, tzinfo=UTC)
 
 TURN = 30.0
-"""Seconds that a search waits for the previous one. Searches run one at a time, as listing all targets takes memory."""
+"""How long a search waits for the previous one to finish, in seconds.
+
+Only one search runs at a time, because listing all targets uses a lot of memory.
+"""
 
 
 class Prospect(Value):
@@ -98,7 +101,7 @@ def parse_time(text: str, now: datetime, zone: tzinfo) -> datetime:
     try:
         moment = _read_time(text, now.astimezone(zone)).astimezone(UTC)
     except (ValueError, OverflowError) as error:
-        hint = "use 14:05, 2026-11-23 14:05, or 20m for 20 minutes ago"
+        hint = "use a format such as 14:05, 2026-11-23 14:05, or 20m (20 minutes ago)"
         raise UsageError(f"{quoted(text)} is not a valid time; {hint}.") from error
     if moment < EARLIEST:
         raise UsageError(f"{quoted(text)} is before {EARLIEST.year}.")
@@ -167,11 +170,11 @@ def _verdict(
         when = f"{span(distance)} {side} {at}" if distance >= timedelta(seconds=1) else f"at {at}"
         return Answer("Yes.", f"{found.what} affected {label}, {when}.", "failed")
     if rollbacks:
-        text = f"{label} had no fault around {at}, but the agent started rolling back its release."
+        text = f"No fault affected {label} around {at}, but the agent started a rollback of that workload."
         return Answer("Yes.", text, "failed")
     if doubts:
         return Answer("Unknown.", f"A fault may have affected {label} around {at}.", "inconclusive", doubts)
-    return Answer("No.", f"According to the ledger, {label} had no fault within {span(MARGIN)} of {at}.")
+    return Answer("No.", f"According to the ledger, no fault affected {label} within {span(MARGIN)} of {at}.")
 
 
 def _gaps(context: Context, around: FleetState, moment: datetime) -> Iterator[str]:
@@ -184,7 +187,7 @@ def _gaps(context: Context, around: FleetState, moment: datetime) -> Iterator[st
     yield from around.doubts()
     for fault in known_faults(context.ledger.open_faults(), around.watchdog):
         if fault.phase == BY_RECORD:
-            yield f"{fault.kind} on {fault.place} (run {fault.run}) is only in the watchdog's records"
+            yield f"{fault.kind} on {fault.place} (run {fault.run}) is in the watchdog's records but not in the ledger"
 
 
 def _rollbacks(context: Context, asked: Asked, moment: datetime) -> Iterator[AuditEvent]:
@@ -216,7 +219,7 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
             return Prospect(
                 None,
                 error=str(error),
-                unknown_name=f"no fault around that time mentions {name}, but that name could not be verified.",
+                unknown_name=f"found no fault on {name} around that time, but cannot check that this target exists.",
             )
 
 

@@ -73,7 +73,7 @@ def _read(
         return {"workload": None}
     workload = next((row for row in coverage.workloads if wanted in (row.id, row.name)), None)
     if workload is None:
-        raise UsageError(f"there is no workload {quoted(wanted)}")
+        raise UsageError(f"workload {quoted(wanted)} not found")
     cells = ((test, workload.cells[test]) for test in coverage.columns if test in workload.cells)
     return {
         "workload": workload,
@@ -108,9 +108,9 @@ def _plot(context: Context, run: str, workload: str) -> Figure | None:
 def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) -> NextRun:
     runs = [(at, monkey) for monkey, at in next_runs(context).items() if monkey in workload.monkeys]
     if not runs:
-        return NextRun(None, "None: no scheduled monkey selects this workload.")
+        return NextRun(None, "No upcoming runs: no scheduled monkey selects this workload.")
     if around.fleet_halt or workload.namespace in around.halted_namespaces:
-        return NextRun(None, "None while faults are halted.")
+        return NextRun(None, "No upcoming runs while faults are halted.")
     at, monkey = min(runs)
     has_agent = around.leader and not (around.leader.config and around.leader.config.by_command)
     return NextRun(at, f"Monkey {monkey} may select this workload{'' if has_agent else ', if an agent is running'}.")
@@ -135,9 +135,9 @@ def _analyse(visit: Visit) -> Answer:
         if not is_blocking and any(event.phase is Phase.ANALYSED for event in events):
             raise UsageError(f"run {run} has already been analysed")
         if not is_blocking and result_of(events).word != "failed":
-            raise UsageError(f"run {run} did not fail")
+            raise UsageError(f"run {run} did not fail, so it needs no analysis")
         record_analysis(context, run_of(events[0]), causes, notes.append)
-    return Answer("Recorded:", f"the analysis of run {run}. This run no longer blocks any faults.", lines=notes)
+    return Answer("Recorded:", f"the analysis of run {run}. Its failure no longer blocks new faults.", lines=notes)
 
 
 def _causes_in(values: Mapping[str, str]) -> Sequence[CauseRow]:

@@ -9,7 +9,10 @@ LONGEST_NAME = 40  # characters
 ANONYMOUS = "a console user"
 
 _CONSOLE = " (console)"
-"""The suffix of a self-declared name in the ledger, so that it cannot be mistaken for a CLI user's ``user@host``."""
+"""The suffix added to a console user's name in the ledger.
+
+Console users type in their own names. The suffix distinguishes those names from a CLI user's ``user@host``.
+"""
 
 
 def console_actor(name: str) -> str:

@@ -19,7 +19,7 @@ from simian_army.core.targets import is_harmed
 from simian_army.core.values import Value
 
 GUARD = "announced"
-"""The guard name under which unannounced faults are denied."""
+"""The name of the guard that denies unannounced faults."""
 
 LONGEST_AHEAD = timedelta(days=1)
 """The longest time between an announcement and its run."""

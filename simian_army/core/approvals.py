@@ -14,7 +14,10 @@ from simian_army.core.printed_commands import kubectl
 from simian_army.core.values import Value
 
 APPROVE = "simian-army/approve"
-"""The annotation that lists approved run ids, separated by commas or spaces, on the target's namespace or a node."""
+"""The annotation that approves runs. Its value is a list of run ids, separated by commas or spaces.
+
+It is set on the target's namespace or on a node.
+"""
 
 ANSWERED = frozenset({Phase.INTENDED, Phase.DENIED})
 """The event types that show that a pending fault has been approved or denied."""
@@ -127,7 +130,7 @@ def answered_faults(ledger: Ledger, runs: Iterable[str]) -> set[tuple[str, str]]
 
 
 def still_pending(ledger: Ledger, events: Iterable[AuditEvent]) -> Sequence[PendingApproval]:
-    """Return the faults that still await approval, out of those that these PENDING events record, in event order.
+    """Return the faults from these PENDING events that are still awaiting approval, in event order.
 
     Raises:
         LedgerError: the ledger cannot be read.

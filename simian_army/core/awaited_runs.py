@@ -17,7 +17,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace
 
 RULE = "after-rollout"
-"""The rule in the FOUND event that schedules a run after a rollout."""
+"""The ``rule`` value that identifies a FOUND event as scheduling a run after a rollout."""
 
 LONGEST_WAIT = timedelta(days=7)
 """How long a run that was triggered by a rollout may wait to start before it is dropped."""
@@ -43,7 +43,7 @@ class AwaitedRun(Value):
             rule=RULE,
             severity="info",
             group=workload.group,
-            detail=f"{self.run.entry} will run once revision {self.revision} has been stable long enough",
+            detail=f"{self.run.entry} will run once revision {self.revision} has been stable for the `rest` period",
             awaited=AwaitedRow(
                 run=self.run.id,
                 at=self.run.at,

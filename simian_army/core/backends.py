@@ -11,7 +11,10 @@ from simian_army.core.model import Halt, Verdict
 from simian_army.core.values import Value
 
 Recheck: TypeAlias = Callable[[Sequence[Attempt], Halt | None], Sequence[Verdict]]
-"""Rechecks limits such as the budget against the ledger's faults and halt, while the ledger records a new fault."""
+"""A callback that rechecks limits, such as the budget, inside the transaction that records a new fault.
+
+It receives the ledger's recent faults and its current halt, if any, and returns the guards' verdicts.
+"""
 
 
 class Ledger(Protocol):
@@ -67,7 +70,7 @@ class Ledger(Protocol):
         ...
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
-        """Return the JUDGED events of a monkey's runs that were judged within a range of ledger rows, oldest first.
+        """Return a monkey's JUDGED events for the runs that got an outcome within a range of rows, oldest first.
 
         The range excludes row ``after`` and includes row ``to``. If a run has any JUDGED event in the range, all of its
         JUDGED events are returned.

@@ -62,7 +62,10 @@ _HALF_SECOND = timedelta(milliseconds=500)  # Date is truncated to whole seconds
 
 
 class ServerDate(Value):
-    """A response's Date header in UTC, with the monotonic times when we ``sent`` the request and ``got`` the reply."""
+    """A response's Date header, in UTC.
+
+    ``sent`` and ``got`` are the monotonic times at which the request was sent and the response arrived.
+    """
 
     date: datetime
     sent: float

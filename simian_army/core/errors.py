@@ -110,7 +110,7 @@ class Unknown(PlatformError):
     """The request was sent but got no response, so the change may or may not have been applied."""
 
     problem = ""
-    """The error without the remark that the change may have been applied; empty if there is no such remark."""
+    """The underlying error message, without the suffix that ``after`` adds. Empty unless created by ``after``."""
 
     @classmethod
     def after(cls, problem: str) -> Unknown:

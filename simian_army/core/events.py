@@ -360,7 +360,11 @@ def _plain(value: object) -> object:
 
 
 CLEAN, BAD, INCONCLUSIVE = "clean", "bad", "inconclusive"
-"""The stored outcomes of a fault: its groups recovered in time, they did not, or the test was inconclusive."""
+"""The outcomes of a fault, as stored in the ledger.
+
+``CLEAN`` means that the affected groups recovered in time, and ``BAD`` that they did not. ``INCONCLUSIVE`` means that
+the test showed neither.
+"""
 
 WITHOUT_EFFECT = "the fault had no effect"
 """The message for a fault whose effect was never observed."""
@@ -388,4 +392,4 @@ def notify_all(event: AuditEvent, listeners: Sequence[Listener]) -> None:
         try:
             listener(event)
         except Exception:  # the event is already in the ledger, so a listener's failure must not propagate
-            logging.getLogger(__name__).exception("a listener failed on event %s", event.seq)
+            logging.getLogger(__name__).exception("a listener failed to handle event %s", event.seq)

@@ -26,7 +26,7 @@ _ANY_TARGET = Target("", "", "", "", "", "", None, {})
 TARGET, NOBODY, BLAST_RADIUS = "target", "nobody", "blast_radius"
 """The values of ``FaultOptions.unavailable``. The blast radius is everything affected apart from the target."""
 
-STAYS = "the fault remains until an agent starts or you revert it"
+STAYS = "the fault stays active until you revert it or start an agent"
 """The ``FaultOptions.without_agent`` text for a fault that only the agent or the watchdog can revert."""
 
 Permission: TypeAlias = tuple[str, str, str, str]
@@ -176,13 +176,13 @@ class FaultOptions(Value):
             try:
                 self.check_params(Fault(kind, _ANY_TARGET, dict(params)))
             except Refused as error:
-                yield ParamProblem("", str(error), f"`simian plugins {kind}` describes the parameters")
+                yield ParamProblem("", str(error), f"run `simian plugins {kind}` to list the parameters")
 
     def find_hold_problems(self, kind: str, hold: timedelta) -> Iterator[ParamProblem]:
         """Yield a problem if the fault's duration (``hold``) is too short for this fault kind."""
         if hold < self.shortest_hold:
-            text = f"{kind} requires a hold of at least {span(self.shortest_hold)}, not {span(hold)}"
-            yield ParamProblem("hold", text, "set a longer hold")
+            text = f"{kind} requires a duration (`hold`) of at least {span(self.shortest_hold)}, not {span(hold)}"
+            yield ParamProblem("hold", text, "increase `hold`")
 
     def stopped_by(self, fault: Fault) -> str:
         """Return what this fault makes unavailable: TARGET, NOBODY, BLAST_RADIUS or an unrecognised value."""

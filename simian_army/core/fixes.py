@@ -9,14 +9,14 @@ from simian_army.core.text import join_first, whole_number
 from simian_army.core.values import replace
 
 MOST = 10
-"""The maximum number of fixes that one denial lists. Any others are only counted."""
+"""The maximum number of fixes that one denial lists. Further fixes are shown only as a count."""
 
 _MEMBERS = "members"
 """The ``Fix.key`` of a suggestion to add members to a group."""
 
 
 def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
-    """Return the fix for a group that is too small. ``noun`` names its members, such as ``pods``.
+    """Return a suggestion to scale up a group that is too small. ``noun`` names its members, such as ``pods``.
 
     We never suggest lowering a fleet-wide limit for the sake of one group.
     """
@@ -24,9 +24,9 @@ def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
         text = f"run {group} on {needed} or more nodes, or exclude the DaemonSet from faults"
     elif now == 1:
         one = f"{group} has only one {noun.removesuffix('s')}, so any fault causes an outage"
-        text = f"{one}: run {needed} or more if several can run concurrently, or exclude the group from faults"
+        text = f"{one}: scale to at least {needed} if it supports replicas, or exclude the group from faults"
     else:
-        text = f"run {needed} or more {noun} of {group}, or exclude the group from faults"
+        text = f"scale {group} to at least {needed} {noun}, or exclude the group from faults"
     return Fix("other", text, _MEMBERS, str(needed), ("group", group))
 
 

@@ -83,7 +83,7 @@ def ask_guard(guard: Guard, scene: Scene) -> Verdict:
     if isinstance(verdict, Verdict) and isinstance(verdict.allowed, bool):
         return verdict
     problem = "but `allowed` must be True or False" if isinstance(verdict, Verdict) else "which is not a Verdict"
-    return Verdict(guard.name, allowed=False, reason=f"guard failed: it returned {verdict!r}, {problem}")
+    return Verdict(guard.name, allowed=False, reason=f"guard failed: returned {verdict!r}, {problem}")
 
 
 def denials(verdicts: Sequence[Verdict]) -> tuple[Verdict, ...]:
@@ -151,7 +151,7 @@ class ThirdPartyGuard:
     def _verdict(self, scene: Scene) -> Verdict:
         verdict = ask_guard(self._guard, scene)
         if type(verdict) is not Verdict or not isinstance(verdict.reason, str):
-            return self._denial("it did not return a Verdict")
+            return self._denial("the plug-in did not return a valid Verdict")
         fix = verdict.fix if _is_valid_fix(verdict.fix) else None
         reason = verdict.reason[:MAX_REASON]
         return Verdict(self.name, verdict.allowed is True, reason, final=verdict.final is True, fix=fix, key=PLUGINS)

@@ -103,7 +103,7 @@ def _requirements_of_query(query: str) -> Iterator[re.Match[str]]:
 
 def _read_match_labels(selector: Mapping[str, Any]) -> list[tuple[str, str]]:
     if not isinstance(selector, Mapping):
-        raise ValueError(f"{selector!r} is not a label selector")
+        raise ValueError(f"{selector!r} is not a valid label selector")
     pairs = selector.get("matchLabels") or {}
     if not isinstance(pairs, Mapping):
         raise ValueError(f"matchLabels: {pairs!r} is not a mapping of labels")

@@ -1,7 +1,7 @@
 """Sign and verify marks: records left on the targets of active faults, so that any process can revert those faults.
 
-Anyone who can edit the target can read a mark, but only the fleet can write an authentic one: it includes an HMAC over
-its content and the target's id.
+Anyone who can edit the target can read its mark, but forging one requires the fleet's signing key. Each mark includes
+an HMAC over its content and the target's id.
 """
 
 from __future__ import annotations
@@ -19,16 +19,19 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import replace
 
 LABEL = "simian-army/held"
-"""The label set on every object that carries a fault's mark, so that they can be listed. Its value is ``"true"``."""
+"""The label that lets a selector find all objects that carry a fault mark. Its value is always ``"true"``."""
 
 ANNOTATION = "simian-army/fault"
 """The annotation that contains the mark, the signed record of an active fault."""
 
 ABOUT = "simian-army/about"
-"""A companion annotation that explains in plain words what is happening, until when, and how to stop it."""
+"""The annotation that explains an active fault to the object's owners: what it is, when it ends and how to stop it."""
 
 CREATED_FOR = "simian-army/created-for"
-"""The annotation that holds a copy of a fault's mark on pods that a controller creates. They do not count as marked."""
+"""The annotation that links a pod, such as a proxy pod, to the fault for which a controller created it.
+
+Its value is a copy of the fault mark, but the pod itself is not treated as a marked object.
+"""
 
 RETAINED = "retained"
 """The key in a revert's ``Evidence.facts`` that lists objects left behind on purpose, as in ``secret shop/NAME``."""
@@ -56,10 +59,7 @@ def sign(key: bytes, unsigned: Mark, target: Target) -> Mark:
     mark = replace(unsigned, deadline=unsigned.deadline.astimezone(UTC), mac=_mac(key, unsigned, target.id))
     size = len(to_text(mark).encode())
     if size > MAX_BYTES:
-        problem = (
-            f"the mark, which stores the data needed to revert the fault, would be {size} bytes; "
-            f"the limit is {MAX_BYTES}"
-        )
+        problem = f"the revert data is too large for the fault mark ({size} bytes; the limit is {MAX_BYTES})"
         raise Refused(f"{mark.kind} on {target}: {problem}")
     return mark
 
@@ -147,7 +147,10 @@ SIGNED_FOR = "struck"
 """The key in the undo data that holds the target."""
 
 MARKED_OBJECTS = "bearers"
-"""The key in the undo data that lists the other objects: by uid, or as ``kind/namespace/name`` if we create them."""
+"""The key in the undo data that lists the objects, other than the target, that carry the fault mark.
+
+Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
+"""
 
 
 def undo_of_marked_objects(target: Target, *objects: str) -> dict[str, Any]:
@@ -218,7 +221,7 @@ def _body(mark: Mark) -> dict[str, Any]:
 
 def _mac(key: bytes, mark: Mark, target_id: str) -> str:
     if not key:
-        raise UsageError("the fleet key is empty: create one with `simian init` and set it as `key` in simian.yaml")
+        raise UsageError("the signing key is empty: create one with `simian init` and set `key` in simian.yaml")
     # Signing the target's id makes a mark invalid if it is copied to another object.
     text = _canonical({**_body(mark), "target": target_id, "use": "simian-army mark 1"})
     return hmac.new(key, text.encode(), hashlib.sha256).hexdigest()

@@ -309,7 +309,7 @@ class Health(PublicValue):
 
 
 GRANTED = "granted"
-"""The key in ``Evidence.facts`` for a permission that `simian check` found granted. Only their count is printed."""
+"""The key in ``Evidence.facts`` that flags a passed permission check. `simian check` prints only a count of these."""
 
 ASKED = "asked"
 """The key in ``Evidence.facts`` that flags a question from `simian check` about a valid but suspicious setting."""

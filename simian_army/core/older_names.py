@@ -58,7 +58,7 @@ EXPECTATIONS: Names = {"hit": "injected", "refused": "denied"}
 """The renamed values of a step's ``expect`` in a game day file. The ledger and JSON output use ``refused``."""
 
 OBJECTS: Names = {"undertaker": "watchdog"}
-"""The renamed suffixes of the Helm chart's Deployment names."""
+"""Maps the old suffixes of the Helm chart's Deployment names to the current ones."""
 
 EVENTS: Names = {"started": "fired", "active": "observed"}
 

@@ -41,7 +41,10 @@ class NeedsByPlatform(Protocol):
 
 @runtime_checkable
 class HasOptionalKinds(Protocol):
-    """A read-only monkey that inspects extra kinds of target, depending on which kinds the fleet's faults affect."""
+    """A read-only monkey that can inspect extra target kinds.
+
+    Which ones it inspects depends on the kinds that the fleet's faults affect.
+    """
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
         """Return the additional target kinds to inspect. If one kind cannot be read, the others are still checked."""

@@ -83,8 +83,8 @@ def check_origin(platform: object, fault: Fault, *, by_address: bool = False) ->
             return
     if here.id != origin.id:
         raise WrongPlace(
-            f"the fault was injected in {describe_cluster(origin)}, but this is {describe_cluster(here)}; use a "
-            "configuration whose context points to the original cluster"
+            f"the fault was injected in {describe_cluster(origin)}, but this process is connected to "
+            f"{describe_cluster(here)}; use a configuration whose context points to the original cluster"
         )
 
 

@@ -11,7 +11,7 @@ _WILDCARDS = frozenset("*?[")
 
 
 class Scopes(Value):
-    """The scopes, such as namespaces, that all of the given pattern lists allow.
+    """A filter for scopes, such as namespaces. A scope must be allowed by every one of the pattern lists.
 
     A list allows a name that matches one of its patterns and none of its exclusions, which begin with ``!``. A list
     with only exclusions allows every other name.

@@ -121,7 +121,7 @@ class VerdictRow(Payload):
 
 
 class IneligibleRow(Payload):
-    """The number of targets that were ineligible for one reason. A row that names no guard covers all other reasons."""
+    """The number of targets that were ineligible for one reason. A row without a guard totals the remaining reasons."""
 
     guard: str = text("guard")
     reason: str = text("reason")
@@ -270,7 +270,7 @@ class AnnouncementData(EventData):
 class CheckedData(EventData):
     """A fault with the guards' verdicts.
 
-    This class is used directly for DENIED events that have a target, and for a dry run's SKIPPED events that have one.
+    This is also the payload of two events that have a target: DENIED, and SKIPPED in a dry run.
     """
 
     fault: str = text("kind")
@@ -509,7 +509,10 @@ class OutcomeData(EventData):
 
 
 OUTCOME_KEYS, REACHED_KEY = ("group", "kind", "outcome", "result", "cluster", "lost"), "groups"
-"""The stored keys of ``OutcomeData`` that SQL queries group outcomes by, and the stored key of ``group_seconds``."""
+"""The JSON keys of ``OutcomeData`` that SQL queries use.
+
+The queries group rows by ``OUTCOME_KEYS``. ``REACHED_KEY`` is the key under which ``group_seconds`` is stored.
+"""
 
 
 class ResilienceData(EventData):
@@ -792,7 +795,7 @@ EVENT_DATA: Names = {
     "strikes": "target_kind",
     "verdicts": "guards",
 }
-"""Stored keys, mapped to the current names that ``--json`` adds."""
+"""Maps the keys stored in event data to their current names. ``--json`` output includes both."""
 
 _OLDER_GUARDS = frozenset(GUARDS)
 

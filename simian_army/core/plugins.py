@@ -39,8 +39,11 @@ _PARAMETER = re.compile(r"^    (\w+): (.*?)(?=^    \w+: |\Z)", re.MULTILINE | re
 IMPORT = 15.0  # seconds allowed for importing a third-party plug-in: large libraries on a cold disk are slow
 
 UNKNOWN_END = f"unknown; assume that {STAYS}"
-NOTHING_TO_REVERT = "momentary: nothing to revert"
-"""The default ``without_agent`` texts for reversible faults and for those that have nothing to revert."""
+NOTHING_TO_REVERT = "instantaneous: nothing to revert"
+"""The default descriptions of what happens to a fault if the agent and the watchdog are gone (``without_agent``).
+
+``UNKNOWN_END`` is used for reversible faults, and ``NOTHING_TO_REVERT`` for all others.
+"""
 
 
 class Plugin(Value):
@@ -67,7 +70,7 @@ class Plugin(Value):
             kind: FaultKind = make() if self.origin.startswith(f"{OURS} ") else TimeLimited().do(make)
         except Exception as error:  # a plug-in may raise anything
             why = f"{type(error).__name__}: {error}"
-            raise PluginError(f"the fault {self.name} of {self.origin} cannot be created: {why}") from error
+            raise PluginError(f"the fault {self.name} from {self.origin} cannot be created: {why}") from error
         return kind
 
     def create_monkey(self, arguments: Mapping[str, Any], platform: str) -> Monkey:
@@ -156,7 +159,7 @@ def documented_parameters(make: object) -> Mapping[str, str]:
 
 
 def installed(kind: str) -> Mapping[str, Plugin]:
-    """Return all installed plug-ins of a kind by name, including those that fail to import, with their error.
+    """Return all installed plug-ins of one kind, keyed by name. A plug-in that fails to import has ``error`` set.
 
     Each plug-in is imported on first lookup. If two packages register the same name, neither plug-in can be used.
     """
@@ -227,7 +230,7 @@ def pick(kind: str, name: str) -> Plugin:
             f"there is no {kind} named {name}{_after_comma(suggest(name, installed(kind)))} (available: {offered})"
         )
     if plugin.make is None:
-        raise PluginError(f"the {kind} {name} of {plugin.origin} cannot be loaded: {plugin.error}")
+        raise PluginError(f"the {kind} {name} from {plugin.origin} cannot be loaded: {plugin.error}")
     return plugin
 
 

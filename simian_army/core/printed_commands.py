@@ -21,7 +21,10 @@ No real context or profile has this name, so a copied command fails without chan
 """
 
 CONTEXT = "CONTEXT"
-"""A placeholder for the reader to fill in, because inside a cluster there is no kubeconfig to name the context."""
+"""The placeholder for ``--context`` in printed commands, which the user must replace.
+
+A process inside a cluster has no kubeconfig, so it does not know the context's name.
+"""
 
 CONFIG = "CONFIG"
 """A placeholder for the configuration file."""
@@ -33,7 +36,7 @@ ENABLE_GROUP_SHIFT = (
     "autoscaling update-auto-scaling-group --region {} --auto-scaling-group-name {} "
     "--availability-zone-impairment-policy ZonalShiftEnabled=true,ImpairedZoneHealthCheckBehavior=ReplaceUnhealthy"
 )
-"""An ``aws`` template that enables zonal shift on an Auto Scaling Group, still replacing unhealthy instances."""
+"""The ``aws`` command that enables zonal shift on an Auto Scaling Group. Unhealthy instances are still replaced."""
 
 
 CommandValue: TypeAlias = str | Sequence[str]
@@ -54,7 +57,10 @@ class Destination(NamedTuple):
 
 
 UNKNOWN = Destination(Path(CONFIG), CONTEXT, "PROFILE")
-"""Placeholder values for a thread whose fleet is unknown, so that the commands it prints cannot reach the wrong one."""
+"""The placeholders that printed commands use when the current thread's fleet is unknown.
+
+They prevent a pasted command from running against the wrong fleet.
+"""
 
 _destination = Destination()
 _thread_destination: ContextVar[Destination | None] = ContextVar("destination", default=None)

@@ -312,7 +312,7 @@ class ConfiguredMonkey(Value, dict=True):
         return self.search()[0]
 
     def search(self) -> tuple[list[Target], list[str]]:
-        """Return the targets, as ``find`` does, and each unreadable namespace, region or server with its error.
+        """Return the matching targets, and an error message for each unreadable namespace, region or server.
 
         Raises:
             PlatformError: nothing could be read.
@@ -383,7 +383,7 @@ class Notifier(Protocol):
 
 @runtime_checkable
 class Checked(Protocol):
-    """A notifier whose arguments are validated only at agent startup, as this is too slow to do for every command."""
+    """A notifier that can validate its arguments. Validation is slow, so it runs only when the agent starts."""
 
     def wrong(self) -> Sequence[tuple[str, str, str]]:
         """Return the configuration problems that prevent this notifier from sending.

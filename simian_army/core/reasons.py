@@ -100,7 +100,7 @@ def reason_json(key: str, reason: Reason) -> dict[str, Any]:
 def read_reason(data: Mapping[str, Any], key: str, subject: str = "") -> Reason:
     """Read the reason stored under ``key`` in event data, inferring its code if an earlier release stored none.
 
-    ``subject`` is as in ``derive_reason``; the default is the key.
+    ``subject`` is passed to ``derive_reason``, and defaults to ``key``.
     """
     text = str(data.get(key) or "")
     if not text:
@@ -113,7 +113,7 @@ def read_reason(data: Mapping[str, Any], key: str, subject: str = "") -> Reason:
 def derive_reason(subject: str, text: str) -> Reason:
     """Infer the code of a reason from its text, for rows written before codes existed. Nothing else parses messages.
 
-    ``subject`` is the key of the text, or for game days ``step``, ``wait`` or ``order``.
+    ``subject`` is the key under which the text is stored. For game days, it is ``step``, ``wait`` or ``order``.
     """
     for code, pattern in _patterns(subject):
         if match := pattern.match(text):

@@ -10,10 +10,10 @@ from typing import Any, Literal, Protocol
 from simian_army.core.values import Value
 
 TEST_POD = "test-pod"
-"""The fault kind that runs resilience tests. It harms no existing pod, so limits on faults do not count it."""
+"""The fault kind that runs resilience tests. It harms no existing pod, so it does not count towards fault limits."""
 
 RESILIENCE = "resilience"
-"""The monkey that runs resilience tests, and the name in their opt-in label."""
+"""The name of the monkey that runs resilience tests. Workloads opt in with the label ``simian-army/resilience``."""
 
 STARTUP, SHUTDOWN, DEPENDENCY = "startup", "shutdown", "dependency"
 """The names of the tests."""
@@ -131,7 +131,7 @@ class ResilienceReport(Value, omit_defaults=True):
 
 
 class Progress(Protocol):
-    """The interface that running resilience tests use to report progress to the engine and to detect cancellation."""
+    """Lets a running resilience test report its progress to the engine and check for cancellation."""
 
     def update(self, report: ResilienceReport, activity: str = "") -> None:
         """Record the results so far. Tests that have not run yet appear as not tested.

@@ -42,10 +42,10 @@ class RevertFailure(Value):
         option, scope = (" --namespace {}", [namespace]) if namespace else ("", [])
         if self.reason.code in (Code.LOST_MARK, Code.EFFECT_REMAINS):
             names = self.unmarked or name
-            instruction = "To allow the revert, restore the mark's label"
+            instruction = "To allow the revert, restore the label that marks the fault"
             command = kubectl("label {} {} {}" + option, kind, names, f"{LABEL}=true", *scope)
         elif self.reason.code is Code.EDIT_CONFLICT:
-            instruction = "To repair the object, restore the original lines"
+            instruction = "To repair the object, manually undo the fault's changes"
             command = kubectl("edit {} {}" + option, kind, name, *scope)
         else:
             return "", ""

@@ -16,14 +16,15 @@ from simian_army.core.text import maybe_quoted
 from simian_army.core.values import replace
 
 SPARE_ON = "simian-army/spare-on"
-"""The annotation, whose value is a comma-separated list of dates in the fleet's time zone.
+"""The annotation that exempts an object from faults on certain days.
 
-It can be set on a pod, a workload, a namespace or a node, and applies to that object and everything under it.
+Its value is a comma-separated list of dates in the fleet's time zone. It can be set on a pod, a workload, a namespace
+or a node, and applies to that object and everything under it.
 """
 
 _DATE = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
 _NO_WORKLOADS = frozenset({"Namespace", "Node", "PodTemplate", "Service"})
-"""The kinds that can own or contain a pod, but are not annotated as its workload.
+"""The kinds to skip when choosing which of a pod's owners to annotate as its workload.
 
 A Service that owns a pod is a Knative Service, and kubectl would resolve the name to a core Service instead.
 """

@@ -13,9 +13,10 @@ from simian_army.core.text import join_first, plural, quoted
 from simian_army.core.values import Value, replace
 
 Places: TypeAlias = Mapping[str, tuple[str, ...]]
-"""Where a target runs: lists of names under ``node``, ``zone`` and ``region``.
+"""Where a target runs. Maps ``node``, ``zone`` and ``region`` to tuples of names.
 
-A list has several names if the target spans them, and none if it is not placed in any. A missing key means unknown.
+A target that spans several zones, for example, has several zone names, and one that is not in any zone has none. A
+missing key means that the location is unknown.
 """
 
 PLACES = "places"
@@ -25,7 +26,7 @@ HOSTS = "hosts"
 """The key in ``Target.facts`` for the host names through which clients reach a database."""
 
 LABELS_LATER = "labelsLater"
-"""The key in ``Target.facts`` for the reason why the platform temporarily reports no labels for a target."""
+"""The key in ``Target.facts`` that is set while a target's labels are temporarily unavailable. Its value says why."""
 
 KINDS_OF_GROUPS = {
     "AutoScalingGroup": "asg",
@@ -33,10 +34,10 @@ KINDS_OF_GROUPS = {
     "DBInstance": "database",
     "ReplicationGroup": "cache",
 }
-"""The target kind for each group kind, where it is not simply the lower-case name."""
+"""Maps group kinds to target kinds. For any group kind not listed here, the target kind is its name in lower case."""
 
 FAIL_OVER = frozenset({"database", "cache"})
-"""The target kinds that fail over. Each is a whole group, in which a fault takes down only the writer."""
+"""The target kinds that fail over. Such a target represents a whole group, but a fault takes down only its writer."""
 
 SWEPT = "swept"
 """The key in ``Target.facts`` that flags a DaemonSet pod as affected by the fault, so that its owner must opt in.
@@ -47,7 +48,7 @@ Secret or Service affects them like any other pod.
 """
 
 STAYS_UP = "staysUp"
-"""The key in ``Target.facts`` that flags an affected object as staying available while the fault stops others."""
+"""The key in ``Target.facts`` that is true if an object is affected by a fault but stays available."""
 
 FILE, LINE, LINES = "file", "line", "lines"
 """The keys in ``Target.facts`` for a manifest's file, its first line, and the lines that a finding refers to."""
@@ -121,13 +122,16 @@ OPT_OUT = "simian-army/opt-out"
 """The label that excludes a target, and everything under it, from faults."""
 
 OPTED_IN, OPTED_OUT = "opted-in", "opted-out"
-"""The rule names and key prefixes of the FOUND events that record when a group was first seen opted in or out."""
+"""The rule names of the FOUND events that record when a group opts in to faults or opts out.
+
+They are also the prefixes of those events' keys.
+"""
 
 CALENDAR = "simian-army/calendar"
-"""The label with which a team selects a configured calendar, set on the target, its workload or its namespace."""
+"""The label that selects one of the configured calendars. Teams set it on a target, workload or namespace."""
 
 HALT = "simian-army/halt"
-"""The annotation of a ConfigMap or namespace that halts a fleet, or all faults in the namespace."""
+"""The annotation that halts faults. On a ConfigMap it halts a whole fleet; on a namespace, only that namespace."""
 
 
 def annotation_key(annotation: str) -> str:
@@ -161,7 +165,7 @@ LONGEST_NAME = 512
 """The maximum length of a target's name, including its kind and scope."""
 
 MOST_LISTED = 10
-"""The maximum number of names that an error message lists. Any others are only counted."""
+"""The maximum number of names that an error message lists. Further names are shown only as a count."""
 
 NAMESPACE_PREFIXES = ("namespace ", "namespace/", "ns ", "ns/")
 """The prefixes that users may type before a namespace's name."""
@@ -174,7 +178,7 @@ class NamedScope(Value):
 
 
 ALL_MONKEYS, THIS_MONKEY = "the configured monkeys", "this monkey"
-"""The phrases that error messages use for the monkeys that searched for the targets."""
+"""The subjects of error messages about a target search, as in "this monkey found no targets"."""
 
 
 def resolve(name: str, found: Sequence[Target], finder: str = ALL_MONKEYS) -> Target | NamedScope:
@@ -218,7 +222,7 @@ def find_by_name(name: str, found: Sequence[Target]) -> Target:
     """
     target = resolve(name, found, THIS_MONKEY)
     if isinstance(target, NamedScope):
-        raise UsageError(f"{target.scope} has several targets: specify one of them")
+        raise UsageError(f"{target.scope} is not a single target: specify one of the targets in it")
     return target
 
 
@@ -261,7 +265,7 @@ def _with_full_kind(name: str) -> str:
 
 
 def _ambiguous(name: str, names: Iterable[str]) -> UsageError:
-    return UsageError(f"{name} is ambiguous: {join_first(list(names), MOST_LISTED)}; specify one of these")
+    return UsageError(f"{name} is ambiguous; use one of: {join_first(list(names), MOST_LISTED)}")
 
 
 def _unknown(name: str, found: Sequence[Target], scopes: set[str], finder: str) -> UsageError:
@@ -278,7 +282,7 @@ def _suggest(name: str, found: Sequence[Target], scopes: set[str], finder: str) 
     if similar:
         return f"did you mean {' or '.join(similar)}?"
     if not found:
-        return f"{finder} found no targets; `{simian('plan')}` shows what each monkey selects"
+        return f"{finder} found no targets; run `{simian('plan')}` to see what each monkey selects"
     kinds = ", ".join(sorted({plural(target.kind) for target in found}))
     return f"{finder} found {len(found)} targets ({kinds}), but none has a similar name"
 
@@ -326,7 +330,7 @@ It can be set on the target, its pod template, its workload or its namespace. Th
 """
 
 OWNERS = "owners"
-"""The key, in a target's facts and in event data, that lists all owners concerned by a fault on the target."""
+"""The key that lists the owners to notify about a fault. It is used in both ``Target.facts`` and event data."""
 
 
 def owners_of(target: Target) -> tuple[str, ...]:

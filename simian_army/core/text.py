@@ -54,7 +54,10 @@ OTHER_NAMES = {
     "terminate-instances": "instance-terminate",
     "terminate-pods": "pod-delete",
 }
-"""The names of equivalent faults in Chaos Mesh, LitmusChaos, Chaos Toolkit and Netflix's Simian Army."""
+"""Maps other tools' fault names to ours, for "did you mean" suggestions.
+
+The names come from Chaos Mesh, LitmusChaos, Chaos Toolkit and Netflix's Simian Army.
+"""
 
 SIMILAR = 0.6
 
@@ -114,7 +117,8 @@ def span(length: timedelta) -> str:
 def age(length: timedelta) -> str:
     """Format a duration in its largest whole unit, such as ``3 h``.
 
-    The low precision gives targets of a similar age the same denial message.
+    The result is deliberately coarse, so that targets of a similar age get identical denial messages, which can then be
+    grouped.
     """
     seconds = int(length.total_seconds())
     for size, unit in UNITS:

@@ -186,7 +186,7 @@ class PeriodicTask(Struct):
             try:
                 self.work.run_once()
             except Exception:  # one failed round must not stop the next
-                logging.getLogger(__name__).exception("periodic work failed; retrying in %g s", self.every)
+                logging.getLogger(__name__).exception("periodic task failed; retrying in %g s", self.every)
 
 
 def on_stop_signals(handle: Callable[[], None]) -> Mapping[int, Any]:

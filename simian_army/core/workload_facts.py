@@ -17,37 +17,37 @@ from simian_army.core.model import Floor, Health, Json
 from simian_army.core.values import Value
 
 BUDGETS = "budgets"
-"""The fact that lists the PodDisruptionBudgets that select a workload's pods, sorted by name."""
+"""The key in ``Target.facts`` for the PodDisruptionBudgets that select a workload's pods, sorted by name."""
 
 BUDGET_STATUS = "budget_status"
-"""The fact with the ``BudgetStatus`` of each PodDisruptionBudget that selects a workload's pods."""
+"""The key in ``Target.facts`` for the ``BudgetStatus`` of each of a workload's PodDisruptionBudgets."""
 
 LIMITS = "limits"
-"""The fact with a workload's ``Limits``: how many of its pods must stay ready."""
+"""The key in ``Target.facts`` for a workload's ``Limits``: how many of its pods must stay ready."""
 
 PLACEMENT = "placement"
-"""The fact with the ``Placement`` of a workload's ready pods: their nodes and zones."""
+"""The key in ``Target.facts`` for the ``Placement`` of a workload's ready pods: their nodes and zones."""
 
 AUTOSCALERS = "autoscalers"
-"""The fact that lists a workload's ``Autoscaler``; the list is empty if it has none."""
+"""The key in ``Target.facts`` for a workload's list of ``Autoscaler`` entries, which may be empty."""
 
 SCALED_OBJECT = "ScaledObject"
 """The KEDA kind from which KEDA creates a HorizontalPodAutoscaler."""
 
 SERVICES = "services"
-"""The fact that lists a ``ServedBy`` for each Service through which clients reach a workload's pods."""
+"""The key in ``Target.facts`` for the Services that expose a workload's pods, as a list of ``ServedBy`` entries."""
 
 OBJECT = "object"
-"""The fact with the complete object, as the API server returns it."""
+"""The key in ``Target.facts`` for the complete object, as the API server returns it."""
 
 OWN_NAMESPACE = "namespace"
-"""The fact with the ``uid`` of a workload's namespace, and our ``annotations`` on that namespace."""
+"""The key in ``Target.facts`` for a workload's namespace: its ``uid`` and its Simian Army ``annotations``."""
 
 TODAY = "today"
-"""The fact with the current UTC date, such as ``2027-03-31``. It exists because monkeys do not read the clock."""
+"""The key in ``Target.facts`` for the current UTC date, such as ``2027-03-31``. Monkeys do not read the clock."""
 
 HISTORY = "history"
-"""The fact with a workload's fault ``History``. The engine, not the platform, fills it in from the ledger."""
+"""The key in ``Target.facts`` for a workload's fault ``History``. The engine fills it in from the ledger."""
 
 HISTORY_DAYS = 180
 """How many days the history covers."""

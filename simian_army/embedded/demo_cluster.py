@@ -13,7 +13,7 @@ Json = dict[str, Any]
 OPT_IN = {"simian-army/chaos": "enabled"}
 
 START_TIMEOUT = 30.0
-"""Seconds that the pods of an embedded cluster have to start."""
+"""How long to wait for the pods of an embedded cluster to start, in seconds."""
 
 
 @contextmanager

@@ -17,11 +17,11 @@ from simian_army.embedded.toxiproxy.http_protocol import Reply, Request, serve
 from simian_army.embedded.toxiproxy.server import ToxiServer
 
 OPTED_IN = "shop-*"
-"""The names of the proxies that the demo's configuration opts in."""
+"""The name pattern of the proxies that are opted in to faults in the demo."""
 
 
 class DemoProxies(Value):
-    """The demo's toxiproxy server. ``url`` is the URL of its API, and ``front`` is that of the ``shop-web`` proxy."""
+    """The URLs of the demo's toxiproxy server: ``url`` for its API, and ``front`` for the ``shop-web`` proxy."""
 
     url: str
     front: str

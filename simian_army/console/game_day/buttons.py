@@ -148,7 +148,7 @@ def _day(visit: Visit) -> GameDayProgress:
     day = visit.values.get("day", "")
     found = read_progress(visit.context.ledger.query(run=day, phase=Phase.GAMEDAY) if day else ())
     if not found:
-        raise UsageError(f"the ledger has no game day {quoted(day)}")
+        raise UsageError(f"game day {quoted(day)} not found in the ledger")
     return found[0]
 
 
@@ -157,7 +157,7 @@ def _number(visit: Visit, name: str) -> int:
     text = visit.values.get(name, "0")
     number = whole_number(text)
     if number is None:
-        raise UsageError(f"{name} must be a number, not {quoted(text)}")
+        raise UsageError(f"{name} must be a non-negative integer, not {quoted(text)}")
     return number
 
 

@@ -37,7 +37,7 @@ def headline_of(shown: ShownDay) -> Headline:
     if day.result:
         return result_headline(day.result, day.why, dry_run=day.dry_run)
     if not shown.is_live:
-        text = f"The process that led this game day has exited, so no more steps will start{how_to_resume(day)}."
+        text = f"The process running this game day has exited, so no more steps will start{how_to_resume(day)}."
         return Headline("inconclusive", "Interrupted", text)
     if day.stopped:
         return Headline(WAITING, "Stopping", f"Stopped by {day.stopped.by}. The game day's faults are being reverted.")
@@ -74,7 +74,7 @@ def _waiting(shown: ShownDay, wait: Waiting) -> Headline:
     if wait.what == FOR_TIME:
         text = f"Next, at {shown.time(wait.until)}: {day.title(coming)}"
         return Headline(RUNNING, "Pause", sentence(text), _timer(wait.until - shown.now), f"until step {coming}")
-    limit = f"Otherwise the game day ends at {shown.time(wait.until)}."
+    limit = f"If it is still waiting at {shown.time(wait.until)}, the game day will end."
     waited = _timer(shown.now - wait.since), "waited so far"
     if wait.what == FOR_PERSON:
         text = f"{sentence(wait.why)} Step {coming} starts when a participant confirms. {limit}"

@@ -27,7 +27,7 @@ from simian_army.results.model import REFUSED, sentence
 STEP, PLANNED, PAUSE, WAITED, OPEN_END = "step", "planned", "pause", "waited", "open-end"
 """The kinds of timeline segment, which are also their CSS classes.
 
-The last two are past and future waits for a person.
+``WAITED`` is time already spent waiting for a user. ``OPEN_END`` is a future wait of unknown length.
 """
 
 OPEN_END_SHARE = 0.12
@@ -214,7 +214,7 @@ def _state(shown: ShownDay, step: StepProgress) -> Headline:
     if step.started and shown.is_live:
         return Headline(RUNNING, "Running", activity(shown, step))
     if step.started:
-        return Headline("inconclusive", "Interrupted", "The step has no result.")
+        return Headline("inconclusive", "Interrupted", "No result was recorded for this step.")
     if not shown.is_live or day.stopped:
         return Headline("skipped", "Not started", "")
     is_next = step.number == day.next_step
@@ -228,7 +228,7 @@ def _plan(shown: ShownDay, step: StepProgress) -> str:
         f"after a pause of {span(timedelta(seconds=ceil(pause or 0)))}": pause,
         f"held for {span(timedelta(seconds=_hold(planned)))}": _hold(planned),
         "expected to be denied": planned.expect == REFUSED,
-        "the next step overlaps it": planned.overlap and step.number < len(shown.progress.planned),
+        "overlaps with the next step": planned.overlap and step.number < len(shown.progress.planned),
     }
     return sentence("; ".join(text for text, applies in parts.items() if applies))
 

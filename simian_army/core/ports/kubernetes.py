@@ -285,7 +285,7 @@ class KubernetesExecPort(KubernetesPort, Protocol):
 
 
 class ObjectEvent(Value):
-    """A Kubernetes Event ``about`` an object. `kubectl describe` shows the Event with that object.
+    """A Kubernetes Event. ``about`` is the involved object, whose `kubectl describe` output shows the Event.
 
     ``name`` uniquely identifies the Event. ``reason`` is a CamelCase word. ``reporter`` names the fleet.
     """

@@ -103,7 +103,7 @@ PARAMS: Mapping[str, Param] = {
     "data_limit": _amount("close the connection after this much data is transferred", unit="bytes"),
     "stream": Param(
         str,
-        "`downstream` affects responses, and `upstream` requests",
+        "`downstream` affects responses, and `upstream` affects requests",
         default=STREAMS[0],
         choices=(*STREAMS, BOTH),
     ),
@@ -127,10 +127,10 @@ TOXICS: Mapping[str, Mapping[str, str]] = {
     "reset_peer": {"timeout": "reset"},
     "slicer": {"average_size": "slice_size", "size_variation": "slice_variation", "delay": "slice_delay"},
 }
-"""The toxic types, each mapping its attributes to fault parameters."""
+"""For each toxic type, maps toxiproxy's attribute names to the fault parameters that set them."""
 
 MICROSECONDS = {"slice_delay": 1000}
-"""Parameters whose toxic attribute is in microseconds, with the conversion factor from milliseconds."""
+"""Conversion factors for parameters that users give in milliseconds but toxiproxy expects in microseconds."""
 
 
 DEFAULT_LATENCY = 200
@@ -156,8 +156,8 @@ def toxic_warnings(fault: Fault) -> Iterator[str]:
     """Yield warnings about the side effects of valid parameters."""
     if fault.params.get("timeout") is not None and _is_share(fault):
         yield (
-            "when `timeout` ends, toxiproxy closes all connections, not only the affected ones; to stall only a "
-            "fraction of the connections, use `latency: 60000`"
+            "when a `timeout` toxic is removed, toxiproxy closes all connections, even unaffected ones; to stall "
+            "only a fraction of the connections, use `latency: 60000`"
         )
 
 
@@ -184,7 +184,7 @@ def toxics_from_params(fault: Fault) -> tuple[Json, ...]:
         for direction in (STREAMS if params["stream"] == BOTH else (params["stream"],))
     )
     if not toxics:
-        raise Refused("latency and jitter are 0; at least one of them must be greater than 0")
+        raise Refused("latency and jitter are both 0; at least one must be greater than 0")
     return toxics
 
 
@@ -226,10 +226,10 @@ def validated(toxic: Json) -> dict[str, Any]:
     """
     unknown = sorted(set(toxic) - {"type", "stream", "toxicity", "attributes"})
     if unknown:
-        raise Refused(f"unknown toxic field {', '.join(unknown)}; known: type, stream, toxicity, attributes")
+        raise Refused(f"unknown toxic field {', '.join(unknown)}; valid fields: type, stream, toxicity, attributes")
     kind = toxic.get("type")
     if not isinstance(kind, str) or kind not in TOXICS:
-        raise Refused(f"unknown toxic type {kind!r}; known: {', '.join(sorted(TOXICS))}")
+        raise Refused(f"unknown toxic type {kind!r}; valid types: {', '.join(sorted(TOXICS))}")
     stream = toxic.get("stream", "downstream")
     if stream not in STREAMS:
         raise Refused(f"stream is {stream!r}; allowed: {' or '.join(STREAMS)}")
@@ -265,7 +265,7 @@ def _attributes(kind: str, attributes: object) -> dict[str, int]:
         )
     unknown = sorted(str(name) for name in attributes if name not in known)
     if unknown:
-        raise Refused(f"a {kind} toxic has no attribute {', '.join(unknown)}; known: {', '.join(known)}")
+        raise Refused(f"a {kind} toxic has no attribute {', '.join(unknown)}; valid attributes: {', '.join(known)}")
     for name, value in attributes.items():
         _value(name, value, known[name])
     if kind == "slicer" and attributes.get("average_size", 0) <= attributes.get("size_variation", 0):

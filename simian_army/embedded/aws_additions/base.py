@@ -24,7 +24,7 @@ from simian_army.core.values import Value
 Body = dict[str, Any]
 
 _MODELS = {"elasticloadbalancing": "elbv2", "monitoring": "cloudwatch", "tagging": "resourcegroupstaggingapi"}
-"""The services whose botocore name differs from the name in their request signatures."""
+"""Maps the service name in a request signature to botocore's name for that service, where the two differ."""
 
 _ID = "embedded"
 

@@ -83,5 +83,7 @@ class ElastiCache(Failovers):
             raise AwsError("APICallRateForCustomerExceeded", "The customer has exceeded the allowed rate of API calls")
         group = self._groups[name]
         if self._is_failing_over(name) or (group["Status"], group["AutomaticFailover"]) != ("available", "enabled"):
-            raise AwsError("InvalidReplicationGroupState", f"Replication group {name} cannot fail over now")
+            raise AwsError(
+                "InvalidReplicationGroupState", f"Replication group {name} is not in a valid state for failover"
+            )
         return group

@@ -10,8 +10,9 @@ from simian_army.embedded.aws_additions.base import Addition, AwsRequest, Body
 
 
 class Failovers(Addition):
-    """Base class for services whose failovers advance one step whenever events are read, unless ``is_paused`` is set.
+    """Base class for simulated failovers. A failover advances one step each time the service's events are read.
 
+    - ``is_paused``: if True, reading the events does not advance failovers.
     - ``fields``: the fields that override moto's description, keyed by object name.
     - ``failovers``: the database or cache name of each accepted failover.
     """

@@ -82,7 +82,7 @@ class Rds(Failovers):
         if request.params.get("ForceFailover") != "true":
             return {"DBInstance": instance}
         if not instance["MultiAZ"]:
-            raise AwsError("InvalidParameterCombination", "ForceFailover needs an instance with Multi-AZ")
+            raise AwsError("InvalidParameterCombination", "ForceFailover requires a Multi-AZ instance")
         if instance["DBInstanceStatus"] != "available":
             raise AwsError("InvalidDBInstanceState", f"DB instance {name} is not in available state")
         old = instance["AvailabilityZone"]

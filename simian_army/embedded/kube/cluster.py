@@ -214,7 +214,9 @@ class Cluster:
             return
         space = self.get(NAMESPACE, "", namespace)
         if leaving(space):
-            raise forbidden(resource, name, f"unable to create new content in namespace {namespace}: being terminated")
+            raise forbidden(
+                resource, name, f"unable to create new content in namespace {namespace} because it is being terminated"
+            )
 
     def _updated(self, resource: Resource, old: Json, new: Json, sub: str) -> Json:
         name = name_of(old)
@@ -252,7 +254,7 @@ def _must_be_the_same(resource: Resource, old: Json, new: Json) -> None:
     if meta(new).get("namespace", namespace) != namespace:
         raise bad_request("the namespace of the provided object does not match the namespace sent on the request")
     if new.get("kind", old["kind"]) != old["kind"]:
-        raise invalid(resource, name, "kind", f'Invalid value: "{new["kind"]}": it is a {old["kind"]}')
+        raise invalid(resource, name, "kind", f'Invalid value: "{new["kind"]}": must be {old["kind"]}')
 
 
 def _body(obj: Json) -> Json:
@@ -261,6 +263,7 @@ def _body(obj: Json) -> Json:
 
 def _check_preconditions(resource: Resource, old: Json, options: WriteOptions) -> None:
     name, uid, version = name_of(old), uid_of(old), version_of(old)
+    # Both messages copy the real API server's wording.
     if options.uid and options.uid != uid:
         why = f"the UID in the precondition ({options.uid}) does not match the UID in record ({uid}). "
         raise conflict(resource, name, why + "The object might have been deleted and then recreated")

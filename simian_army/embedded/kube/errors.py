@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 
 Json = dict[str, Any]
 
+# These messages copy the real API server's wording.
 REJECTED = "the server rejected our request due to an error in our request"
 NOT_FOUND = "the server could not find the requested resource"
 

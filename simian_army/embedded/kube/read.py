@@ -47,7 +47,7 @@ def _parse_token(text: str) -> tuple[int, RowKey]:
 def _start_of(query: Query) -> tuple[int, RowKey]:
     version, match = query.get("resourceVersion", ""), query.get("resourceVersionMatch", "")
     if query.get("sendInitialEvents"):
-        raise _invalid_options("sendInitialEvents is for a watch")
+        raise _invalid_options("sendInitialEvents is only allowed in watch requests")
     if query.get("continue"):
         if version not in ("", "0"):
             raise bad_request("specifying resource version is not allowed when using continue")
@@ -70,7 +70,7 @@ def version_asked(query: Query) -> int:
     """
     version = query.get("resourceVersion", "")
     if version and not version.isdigit():
-        raise bad_request(f'resourceVersion: Invalid value: "{version}": must be a number')
+        raise bad_request(f'resourceVersion: Invalid value: "{version}": must be a non-negative integer')
     return int(version or 0)
 
 
@@ -81,7 +81,7 @@ def must_be_reached(cluster: Cluster, version: int) -> None:
         ApiError: 504 if the version is too large.
     """
     current = cluster.store.version
-    if version > current:
+    if version > current:  # the message copies the real API server's wording
         raise ApiError(504, "Timeout", f"Too large resource version: {version}, current: {current}", {})
 
 
@@ -145,9 +145,7 @@ def form(accept: str) -> str:
             return "whole"
         if kind in (PARTIAL, PARTIAL_LIST, TABLE) and wanted.get("g") == "meta.k8s.io" and wanted.get("v") == "v1":
             return kind
-    raise not_acceptable(
-        "only these forms are served: application/json, as=Table and as=PartialObjectMetadata(List);v=v1"
-    )
+    raise not_acceptable("supported media types: application/json, as=Table and as=PartialObjectMetadata(List);v=v1")
 
 
 def shaped(cluster: Cluster, obj: Json, wanted: str, resource: Resource) -> Json:

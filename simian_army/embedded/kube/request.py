@@ -59,7 +59,7 @@ class Request:
         pairs = parse_qsl(self.target.partition("?")[2], keep_blank_values=True)
         for name, _ in pairs:
             if name not in allowed:
-                raise bad_request(f"the embedded API server does not support the query parameter {name!r} here")
+                raise bad_request(f"the embedded API server does not support query parameter {name!r} for this request")
         if len(dict(pairs)) != len(pairs):
             raise bad_request("a query parameter is specified more than once")
         return dict(pairs)
@@ -83,7 +83,7 @@ class Request:
         """
         found = self.json() if self.body else {}
         if not isinstance(found, dict) or not isinstance(found.get("metadata") or {}, dict):
-            raise bad_request("the object provided is unrecognized: a JSON object with metadata is expected")
+            raise bad_request("the object provided is unrecognized: the body and its metadata must be JSON objects")
         return found
 
 
@@ -163,7 +163,7 @@ def deletion(query: Mapping[str, str], body: Json) -> WriteOptions:
     grace = number(query, "gracePeriodSeconds")
     grace = body.get("gracePeriodSeconds") if grace is None else grace
     if grace is not None and (not isinstance(grace, int) or grace < 0):
-        raise bad_request("gracePeriodSeconds must be a number of seconds, 0 or more")
+        raise bad_request("gracePeriodSeconds must be a non-negative integer")
     return WriteOptions(
         dry=is_dry(query, body),
         uid=preconditions.get("uid") or "",

@@ -58,7 +58,7 @@ def compile_field_query(resource: Resource, query: str) -> Match:
 
 def _field(resource: Resource, part: str) -> Match:
     found = re.fullmatch(r"([^=!]+)(==|=|!=)(.*)", part)
-    if found is None:
+    if found is None:  # the real API server's message also repeats the selector
         raise bad_request(f"invalid selector: '{part}'; can't understand '{part}'")
     key, sign, escaped_value = found.groups()
     if re.search(r"[\\=]", _ESCAPED.sub("", escaped_value)):
@@ -75,7 +75,9 @@ def _selectable(resource: Resource) -> tuple[str, ...]:
 
 
 def _unknown_field(resource: Resource, key: str) -> ApiError:
-    return bad_request(f"field label not supported: {key} (known of {resource.id}: {', '.join(_selectable(resource))})")
+    return bad_request(
+        f"field label not supported: {key} (valid for {resource.id}: {', '.join(_selectable(resource))})"
+    )
 
 
 def _text(value: Any, key: str) -> str:

@@ -28,10 +28,10 @@ from simian_army.embedded.kube.watch import watch
 Json = dict[str, Any]
 RANDOM_SEED = 20261123  # the same seed generates the same names and uids
 NEED_CONTAINERS = {
-    "log": "there are no logs",
-    "exec": "commands cannot run in a pod",
-    "attach": "there is nothing to attach to",
-    "portforward": "there is no port to forward to",
+    "log": "pod logs are not available",
+    "exec": "exec is not supported",
+    "attach": "attach is not supported",
+    "portforward": "port forwarding is not supported",
 }
 
 
@@ -122,7 +122,7 @@ class KubeServer(EmbeddedServer):
         if where.resource in (REVIEW, RULES_REVIEW) and request.method == "POST":
             return write.review(request, where.resource)
         if where.resource == POD and where.sub in NEED_CONTAINERS:
-            raise bad_request(f"the embedded Kubernetes runs no containers, so {NEED_CONTAINERS[where.sub]}")
+            raise bad_request(f"the embedded cluster does not run containers, so {NEED_CONTAINERS[where.sub]}")
         wanted = form(request.headers.get("accept", ""))
         if request.method == "GET":
             return 200, self._read(request, where, wanted)

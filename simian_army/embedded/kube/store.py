@@ -85,7 +85,7 @@ class StoreEvent(Value):
 
 
 class TooOld(Exception):
-    """The history no longer reaches back to the requested version."""
+    """The requested resource version is older than the retained change history."""
 
 
 class Store:

@@ -25,13 +25,17 @@ def check(resource: Resource, obj: Json) -> None:
     """
     name = name_of(obj)
     if len(name) > 253 or not NAME.fullmatch(name):
-        raise invalid(resource, name, "metadata.name", f'Invalid value: "{name}": a lowercase RFC 1123 subdomain')
+        raise invalid(
+            resource, name, "metadata.name", f'Invalid value: "{name}": must be a lowercase RFC 1123 subdomain'
+        )
     for key, value in labels_of(obj).items():
         if not KEY.fullmatch(key) or not isinstance(value, str) or len(value) > 63 or not VALUE.fullmatch(value):
-            raise invalid(resource, name, "metadata.labels", f'Invalid value: "{key}={value}": not a label')
+            raise invalid(resource, name, "metadata.labels", f'Invalid value: "{key}={value}": not a valid label')
     for key, value in (meta(obj).get("annotations") or {}).items():
         if not KEY.fullmatch(key.lower()) or not isinstance(value, str):
-            raise invalid(resource, name, f"metadata.annotations.{key}", "Invalid value: not an annotation")
+            raise invalid(
+                resource, name, f"metadata.annotations.{key}", "Invalid value: must have a valid key and a string value"
+            )
     if resource == POD:
         _containers(resource, name, spec_of(obj), "spec")
     if resource.id in WITH_SELECTOR:
@@ -91,7 +95,7 @@ def _event(obj: Json) -> None:
     for field, longest in EVENT_TEXTS.items():
         if not obj.get(field):
             raise invalid(EVENT, name, field, "Required value")
-        if longest and len(obj[field]) > longest:
+        if longest and len(obj[field]) > longest:  # the real API server also reports the value as ""
             raise invalid(EVENT, name, field, f'Invalid value: "": can have at most {longest} characters')
     if len(obj.get("message", "").encode()) > LONGEST_MESSAGE:
         raise invalid(EVENT, name, "message", f'Invalid value: "": can have at most {LONGEST_MESSAGE} characters')

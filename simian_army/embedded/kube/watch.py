@@ -30,7 +30,7 @@ def watch(
         ApiError: 400 if the query is invalid; 410 if the version is too old.
     """
     if route.name or query.get("sendInitialEvents"):
-        raise bad_request("the embedded API server watches only collections, and does not support sendInitialEvents")
+        raise bad_request("the embedded API server does not support single-object watches or sendInitialEvents")
     match = selects(route.resource, query.get("labelSelector", ""), query.get("fieldSelector", ""))
     seconds = float(number(query, "timeoutSeconds") or DEFAULT_TIMEOUT)
     form = PARTIAL if wanted == PARTIAL_LIST else wanted
@@ -88,7 +88,7 @@ def _first(cluster: Cluster, route: Route, query: dict[str, str], match: Any) ->
         return [("ADDED", obj) for obj in page(cluster, route, plain)[0]]
     try:
         changes = cluster.store.since(number(query, "resourceVersion") or 0)
-    except TooOld as error:
+    except TooOld as error:  # the message copies the real API server's wording
         raise expired(f"too old resource version: {version}") from error
     events = (_event_of(change, route, match) for change in changes)
     return [event for event in events if event]

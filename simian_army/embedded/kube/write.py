@@ -19,7 +19,7 @@ Json = dict[str, Any]
 
 JSON_TYPES = ("application/json", "")
 VERSIONED = frozenset({"leases.coordination.k8s.io", "poddisruptionbudgets.policy"})
-"""Kinds whose objects can be replaced only with their resourceVersion."""
+"""The resources for which a PUT request must include ``metadata.resourceVersion``."""
 
 PATCHES = ("application/json-patch+json", "application/merge-patch+json")
 STRATEGIC = "application/strategic-merge-patch+json"
@@ -41,7 +41,7 @@ def _body(request: Request, resource: Resource) -> Json:
 
 def _must_be_json(request: Request) -> None:
     if "protobuf" in media_of(request):
-        raise unsupported_media("the embedded API server reads only JSON, and this request is in protobuf")
+        raise unsupported_media("the embedded API server does not support protobuf: send the request as JSON")
     if media_of(request) not in JSON_TYPES:
         known = "accepted media types include: application/json"
         raise unsupported_media(f"the body of the request was in an unknown format - {known}")
@@ -76,7 +76,12 @@ def replace(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json
             why = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {uid_of(old)}"
             raise conflict(route.resource, route.name, why)
         if route.resource.id in VERSIONED and not version_of(body):
-            raise invalid(route.resource, route.name, "metadata.resourceVersion", "Invalid value: 0: must be specified")
+            raise invalid(
+                route.resource,
+                route.name,
+                "metadata.resourceVersion",
+                "Invalid value: 0: must be specified for an update",
+            )
         return body if meta(body).get("name") else put(body, ("metadata", "name"), "")
 
     return 200, cluster.update(route.resource, _key(route), change, options, route.sub)
@@ -99,14 +104,14 @@ def patch(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]:
 def _patching(request: Request) -> Any:
     media, body = media_of(request), None
     if media not in (*PATCHES, STRATEGIC):
-        raise unsupported_media(f"415: Unsupported Media Type: {media}; this server reads {' and '.join(PATCHES)}")
+        raise unsupported_media(f"415: Unsupported Media Type: {media}; this server accepts {' and '.join(PATCHES)}")
     body = request.json()
     if media == PATCHES[0]:
         if not isinstance(body, list) or not all(isinstance(operation, dict) for operation in body):
-            raise bad_request("error decoding patch: a list of operations is expected")
+            raise bad_request("error decoding patch: expected a list of operations")
         return lambda old: json_patch(old, body)
     if not isinstance(body, dict):
-        raise bad_request("error decoding patch: an object is expected")
+        raise bad_request("error decoding patch: expected a JSON object")
     if media == STRATEGIC and not _is_plain(body):
         raise unsupported_media("the embedded API server cannot merge lists: send a JSON patch (--type=json)")
     return lambda old: merge(old, body)
@@ -159,7 +164,7 @@ def evicted(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json
     _must_be_json(request)
     query, body = request.query(WRITES), request.object()
     if body.get("kind", "Eviction") != "Eviction" or body.get("apiVersion", "policy/v1") != "policy/v1":
-        raise bad_request("an Eviction of policy/v1 is expected")
+        raise bad_request("the request body must be a policy/v1 Eviction")
     if meta(body).get("name", route.name) != route.name:
         raise bad_request("name in URL does not match name in Eviction object")
     options = body.get("deleteOptions") or {}
@@ -211,7 +216,9 @@ def _rescale(cluster: Cluster, route: Route, options: WriteOptions, step: Any) -
             raise conflict(resource, route.name)
         replicas = dig(after, ("spec", "replicas"), 0)
         if not isinstance(replicas, int) or replicas < 0:
-            raise invalid(resource, route.name, "spec.replicas", f"Invalid value: {replicas}: must be 0 or more")
+            raise invalid(
+                resource, route.name, "spec.replicas", f"Invalid value: {replicas}: must be a non-negative integer"
+            )
         return put(old, _path((resource.scale or ("",))[0]), replicas)
 
     return 200, scale_of(resource, cluster.update(resource, _key(route), change, options))
