@@ -18,7 +18,7 @@ PROXY_OPT_IN = "platforms.toxiproxy.opt_in"
 
 
 class Change(Value):
-    """A denial, and the change that would make the denying guard allow the fault."""
+    """A suggested fix for a fault that a guard has denied, together with the denial."""
 
     guard: str
     reason: str
@@ -108,11 +108,11 @@ def _change_for_step(step: str) -> str:
             once = simian("once MONKEY --target TARGET")
             return f"change the monkey's mode to select more targets, or inject the fault once: {once}"
         case "pace":
-            return f"wait until the group is selected, or inject the fault once: {simian('once MONKEY')}"
+            return f"wait until the target's group is selected, or inject the fault once: {simian('once MONKEY')}"
         case "dry-run":
             return "set `dry_run: false` in the configuration; this enables real faults for all monkeys"
         case "lock":
-            return "wait until that run has finished"
+            return "wait until the target's active fault has ended"
     return SEE_REASON
 
 

@@ -22,7 +22,7 @@ LOOK_BACK = timedelta(days=8)
 """The minimum period of fault history that every guard sees. A guard that needs more declares ``looks_back_to``."""
 
 NAMESPACE = "namespace"
-"""The guard name under which a fault is denied if it would reach outside a GameDay object's namespace."""
+"""The guard name that is reported when a GameDay's fault is denied for affecting other namespaces."""
 
 
 def check_fault(
@@ -67,7 +67,7 @@ def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
     if not namespace:
         return ()
     if (target.platform, target.scope) != ("kubernetes", namespace):
-        return (denial(NAMESPACE, f"the target, a {target.kind}, is not in namespace {namespace}"),)
+        return (denial(NAMESPACE, f"the target {target.kind} is not in namespace {namespace}"),)
     if kinds := sorted({plural(other.kind) for other in scene.blast_radius or () if other.scope != namespace}):
         reason = (
             f"the fault also affects {' and '.join(kinds)} outside namespace {namespace}, but a GameDay may affect "
@@ -100,7 +100,7 @@ def _first_applicable(
 def scene_of(
     context: CheckContext, entry: ConfiguredMonkey, fault: Fault, neighbours: Neighbours | None = None
 ) -> Scene:
-    """Build the scene that the guards see for this fault.
+    """Build the ``Scene``, which holds the data that the guards need to check this fault.
 
     Raises:
         PlatformError: the platform could not be read.

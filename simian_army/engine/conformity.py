@@ -22,7 +22,7 @@ KUBERNETES = "kubernetes"
 
 
 class Findings(Value):
-    """The findings for the ``checked`` targets. ``gaps`` lists each unreadable namespace or region and its error."""
+    """The result of a conformity check. ``gaps`` has an error for each namespace or region that could not be read."""
 
     checked: Sequence[Target]
     findings: Sequence[Finding]

@@ -26,9 +26,9 @@ BATCH = 500
 """How many events are written in one transaction."""
 
 FIRST = 50
-"""The maximum number of faults on overdue groups that are tried before faults on other groups.
+"""How many proposed faults a run may move to the front of its queue because their groups are overdue.
 
-The cap stops groups whose faults are always denied from using up the whole run.
+Without this limit, overdue groups whose faults are always denied could starve all other groups.
 """
 
 
@@ -83,7 +83,7 @@ class DueAfter(Value):
         return self.fleet is not None or self.monkeys.get(entry) is not None
 
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
-        """Return the groups that are due for a fault from this monkey, among the groups of these eligible targets.
+        """Return the candidates' groups that are due for a fault from the monkey named ``entry``.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -200,7 +200,7 @@ def _event(rule: str, group: str, last: _LastEvent | None, event_factory: EventF
 def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
     by = f" from {monkey}" if monkey else ""
     days = limit / timedelta(days=1)
-    return f"opted in since {since:%Y-%m-%d %H:%M} UTC, but has had no fault{by} for {days:g} d (`due_after`)"
+    return f"no fault{by} for {days:g} d (the `due_after` limit), although opted in since {since:%Y-%m-%d %H:%M} UTC"
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:

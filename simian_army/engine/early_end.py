@@ -24,14 +24,14 @@ from simian_army.engine.context import CheckContext
 from simian_army.engine.revert import MAX_UNCHECKED, OpenFault
 
 MAX_HALT_UNKNOWN = 30.0
-"""Seconds that the halt state may be unknown before every active fault is reverted."""
+"""If the halt state cannot be read for this many seconds, all active faults are reverted."""
 
 CONFIRM_EVERY = 10.0
 """Seconds between calls to a fault kind's ``confirm`` method, which signals that its fault may continue."""
 
 
 class HaltCheck(Struct):
-    """The halts that apply to active faults, as of the last ``update``."""
+    """Tracks which halts (emergency stops) apply to the active faults. Call ``update`` to refresh it."""
 
     halts: HaltSwitch
     _states: dict[str, HaltState] = field(default_factory=dict)

@@ -57,7 +57,7 @@ class InFlight(Struct):
 
     @contextmanager
     def under_way(self, run: str, target: str) -> Iterator[None]:
-        """Track a fault, by run and target id, as being injected.
+        """Track a fault as in flight for the duration of the ``with`` block. ``run`` and ``target`` are ids.
 
         Enter the ``with`` block before recording the intent, and leave it only once the ``FaultHolder`` has the fault.
         """
@@ -142,7 +142,7 @@ class Engine(Value):
             selection = only_announced(context, entry, selection, entry.announced)
         reports_only = not entry.monkey.needs.faults
         if not record_run(context, run, selection, found.gaps, reports=reports_only):
-            fired_before = f"{entry.name} has already run for {run.at.isoformat()}"
+            fired_before = f"{entry.name} has already started its run for {run.at.isoformat()}"
             return Outcome(run, selection.candidates, selection.want, error=fired_before)
         selected, results = SelectedFaults(selection), list[CheckedFault]()
         check = partial(self.check, entry, found.neighbours)

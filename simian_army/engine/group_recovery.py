@@ -43,7 +43,7 @@ MAX_NAMED = 5
 """The maximum number of affected groups that a message lists."""
 
 MAX_REVERT_WAIT = 10.0
-"""The maximum seconds for which health checks are postponed during reverts, which may be retried indefinitely."""
+"""How long health checks wait for running reverts, in seconds. A failing revert could otherwise block them forever."""
 
 GroupsHealth: TypeAlias = Callable[[str, Sequence[str]], Mapping[str, Health]]
 """A function that returns the health of groups, given the platform's name and the groups' names."""
@@ -274,7 +274,7 @@ class GroupRecoveryCheck(Struct):
             pending.inconclusive = pending.inconclusive or unseen
             return self._results.clean(pending, health, passed)
         if passed > pending.limit and (pending.missing or health.whole is not None):
-            first = "" if pending.checked else f", first checked {passed:.0f} s after the fault"
+            first = "" if pending.checked else f" (not checked until {passed:.0f} s after the fault)"
             return self._results.late(pending, _unhealthy_groups(pending, health, reach) + first)
         # A group whose health can never be known, such as a bare Job, must not stop the fault from being judged.
         recovered = [name for name in pending.missing if name in reach and _is_settled(reach[name])]
@@ -304,7 +304,7 @@ class GroupRecoveryCheck(Struct):
             unknown = Target("", "", intent.target, intent.target, "", "", None, {})
             pending = PendingResult(run, unknown, "", 0.0, seconds)
             yield self._results.note(
-                pending, BAD, Reason(Code.UNREADABLE, f"the fault's record cannot be read: {error!r}")
+                pending, BAD, Reason(Code.UNREADABLE, f"the fault's ledger entry cannot be read: {error!r}")
             )
             return
         # Clamp to 0, so that a wall clock that was set back does not give the group extra time.
@@ -414,7 +414,7 @@ def _end_in_words(phase: Phase, data: EndData) -> str:
         return "the fault could not be reverted"
     if phase is Phase.UNKNOWN:
         return "the fault may or may not have been injected"
-    return f"the fault ended as {phase}"
+    return f"the fault ended in phase {phase}"
 
 
 def _unhealthy_groups(pending: PendingResult, health: Health, reach: Mapping[str, Health]) -> str:

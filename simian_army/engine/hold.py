@@ -47,10 +47,10 @@ RECOVERY_EVERY = 1.0
 """Seconds between checks of a group's recovery from a fault that cannot be reverted."""
 
 SLOWER = 5
-"""The factor by which the check interval grows for a fault that takes the platform minutes to carry out."""
+"""The check interval is multiplied by this factor for faults that take minutes, such as a database failover."""
 
 LAST_CHECK = 1.0
-"""Seconds that a stopping agent waits for the first health check after its last reverts."""
+"""Seconds that the agent waits during shutdown for one health check of the targets that it has just restored."""
 
 Pool: TypeAlias = Literal["reverts", "checks", "ledger", "results", "measurements", "pods"]
 POOLS: Mapping[Pool, int] = {"reverts": 8, "checks": 8, "ledger": 1, "results": 1, "measurements": 4, "pods": 4}
@@ -234,8 +234,9 @@ class FaultHolder:
         return [(held, reason) for held, reason in found if reason and run in ("", held.run.id)]
 
     def can_revert(self, run: str = "") -> bool:
-        """Return True if any fault still has to be reverted and is not known to be out of this process's reach.
+        """Return True if this process still has a fault to revert.
 
+        Faults that are known to be in a different cluster, account or server are ignored.
         If ``run`` is given, only the faults of that run count.
         """
         with self._lock:

@@ -91,7 +91,7 @@ def _follow(
 def _record_effect(context: CheckContext, open_fault: OpenFault, seen: Evidence, write: Callable[..., None]) -> None:
     """Record that the fault's effect was observed. If the injection's result was unknown, record its success too."""
     held, fault = open_fault.held, open_fault.held.fault
-    confirmed = "the injection succeeded, as the fault's effect was observed"
+    confirmed = "the fault's effect was observed, which confirms that the injection succeeded"
     details = (
         {Phase.INJECTED: f"{confirmed} (the earlier report was: {open_fault.end_reason})"}
         if open_fault.end_reason

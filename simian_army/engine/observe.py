@@ -29,7 +29,7 @@ LONGEST_SHUTDOWN = 60.0
 MAX_EFFECT_CHECKS = 10.0
 """The maximum number of effect checks per second, across all active faults.
 
-With few faults, every consent check is followed by an effect check.
+Below this rate, a fault's effect is checked every time that its target's opt-in is rechecked.
 """
 
 
@@ -102,7 +102,7 @@ def _observe(kind: FaultKind, held: HeldFault) -> Evidence:
     try:
         return kind.observe(held.fault)
     except PlatformError as error:
-        return Evidence(holds=False, detail=f"could not be checked: {error}")
+        return Evidence(holds=False, detail=f"the target could not be checked: {error}")
 
 
 def is_followed(context: CheckContext, fault: Fault) -> bool:

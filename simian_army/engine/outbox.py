@@ -127,7 +127,7 @@ class Outbox(Struct):
             if self.spool:
                 self.spool.drop(size)
         except LedgerError as error:  # harmless: they are read again, and the ledger recognises their keys
-            _warn("events that are now in the ledger could not be removed from the spool", error)
+            _warn("spooled events were written to the ledger, but could not be removed from the spool", error)
 
 
 class LedgerRetries(Struct):

@@ -65,7 +65,7 @@ def denial(guard: str, reason: str, *, final: bool = False) -> Verdict:
 
 
 class Candidates(Value):
-    """The targets that a monkey found, the eligible ones among them, and the reasons that the others are ineligible.
+    """The result of screening a monkey's targets. It records which are eligible, and why the others are not.
 
     - ``spared``: the number of denied targets, by guard and reason.
     - ``around``: all found targets if the run is restricted to one target or group; otherwise empty.
@@ -103,9 +103,10 @@ class Candidates(Value):
 
 
 class Neighbours(Value):
-    """The targets that one search found, by group, and the number of targets of each kind in each scope.
+    """An index of the targets that a monkey found, shared by all checks in a run.
 
-    All checks in a run share these counts. Targets whose id is in ``hidden`` are left out.
+    It is used to look up the members of a target's group, and to count the targets of one kind in a scope, such as a
+    namespace. Targets whose id is in ``hidden`` are left out.
     """
 
     groups: Mapping[str, Sequence[Target]]

@@ -157,8 +157,8 @@ class WorkloadHistory(Struct):
     def lowest_ready(self, since: datetime, *, is_late: bool = False) -> int | None:
         """Return the lowest number of ready pods since the given time; None if the pods were never listed.
 
-        Pods that became ready between that time and the first listing are assumed to have all been unready at the same
-        moment. Set ``is_late`` if the first listing came too long after ``since`` for that assumption to be safe.
+        Some pods may have become ready between ``since`` and the first listing. The count assumes the worst case: that
+        they were all unready at once. Set ``is_late`` to drop this assumption if the first listing came much later.
         """
         before = [count for at, count in self.ready if at < since]
         counts = [*before[-1:], *(count for at, count in self.ready if at >= since)]

@@ -24,15 +24,15 @@ from simian_army.results.pods import crash_reason
 from simian_army.results.run_measurements import MeasureContext
 
 MAX_WAIT = timedelta(seconds=60)
-"""How long a fault's outcome waits for an evicted pod to terminate."""
+"""How long to wait for an evicted pod to terminate before recording the fault's outcome."""
 
 MAX_EVENTS, MAX_NAMES = 100, 20
-"""The maximum number of pod events, and of callers and read errors, that the ledger stores for one fault."""
+"""Limits on one fault's pod report: ``MAX_EVENTS`` for pod events, and ``MAX_NAMES`` for callers and read errors."""
 
 SAMPLE = 20
-"""How many pods of each workload are matched against the selectors of Services."""
+"""The number of pods to sample from each workload when looking for the Services that select it."""
 
-INTERRUPTED = "pods: the process that was watching the pods exited before the run had a result"
+INTERRUPTED = "pods: the process that was watching the pods exited before the run finished"
 
 Key: TypeAlias = tuple[str, str]
 
@@ -270,7 +270,7 @@ class PodWatch(Struct):
         try:
             found = self.sources[target.platform]().callers([target] if target.kind == "service" else pods)
         except Exception as error:  # noqa: BLE001 - otherwise every tick would list all workloads again
-            found = Callers(gaps=(f"callers: the search failed with {type(error).__name__}",))
+            found = Callers(gaps=(f"callers: the search for client workloads failed with {type(error).__name__}",))
         # Tenants can read a GameDay object's result, so it must not name workloads outside their namespace.
         groups = {group for group in found.groups - watched.groups if only_in in ("", group.partition("/")[0])}
         self._follow(watched, groups)
@@ -329,7 +329,7 @@ class PodWatch(Struct):
         gaps = [gap for history in watched.histories.values() for gap, at in history.gaps.items() if at >= since]
         if watched.callers is None or not _is_read(watched, watched.histories):
             unread = "callers" if _is_read(watched, watched.groups) else "pods"
-            gaps.append(f"{unread}: they had not been read yet when the run's result was decided")
+            gaps.append(f"{unread}: the run finished before pod status could be read")
         gaps += [INTERRUPTED] if watched.is_taken_over else []
         lowest = {group: watched.lowest_ready(group) for group in affected}
         return PodReport(

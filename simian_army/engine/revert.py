@@ -33,11 +33,11 @@ UNDER_WAY_LIMIT = 600.0
 """Seconds after which a revert in progress counts as failed. AWS takes minutes to stop and start an instance."""
 
 MAX_UNCHECKED = 30.0
-"""Seconds for which the consent checks of an active fault may keep failing before the fault is reverted."""
+"""An active fault is reverted if its target's opt-in cannot be checked for this many seconds."""
 
 
 LOOKS_IN_VAIN = 5
-"""The number of checks after which a fault is ended if its effect has never appeared."""
+"""A fault is ended early if its effect has still not appeared after this many checks."""
 
 
 class OpenFault(Struct):
@@ -96,7 +96,7 @@ class OpenFault(Struct):
         if evidence.holds or evidence.ending or evidence.under_way:
             return
         if self.effect_seen and evidence.code == Code.LOST_MARK:
-            self.inconclusive = Reason(Code.MARK_REMOVED, "the fault ended because the mark on its target was removed")
+            self.inconclusive = Reason(Code.MARK_REMOVED, "the fault ended because the target's fault mark was removed")
             self.end(self.inconclusive)
         elif self.effect_seen:
             seen = str(evidence.brief or evidence.detail)
@@ -110,8 +110,7 @@ class OpenFault(Struct):
     def note_ending(self, evidence: Evidence) -> None:
         """Set ``end_reason`` from ``evidence``, which is the fault kind's report of how the fault ended.
 
-        If ``end_reason`` already holds an unplanned cause, such as a halt, that cause is kept, unless ``evidence``
-        reports a steady-state failure.
+        Only a steady-state failure overrides an earlier unplanned cause, such as a halt.
         """
         is_harm = evidence.ending == BROKEN and self.end_reason.code is not Code.STEADY_STATE_BROKEN
         if not is_harm and self.end_reason and self.end_reason.code not in AS_PLANNED:
@@ -136,7 +135,7 @@ class OpenFault(Struct):
 
 
 FaultUpdate: TypeAlias = tuple[OpenFault, Phase, EndData]
-"""A fault, its new phase, and the data of the event that records it."""
+"""A state change to record in the ledger, as ``(fault, new phase, event data)``."""
 
 
 class RevertibleFault(Protocol):

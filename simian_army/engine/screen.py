@@ -23,7 +23,10 @@ OPT_IN = "opt-in"
 """The name of the guard that checks the consent of a target's owner."""
 
 GUARD = "applies"
-"""The guard name that is reported when a fault does not apply to a target, or different guards denied its faults."""
+"""The guard name that is reported when a fault does not apply to a target.
+
+It is also used for a denial that combines the denials of several different guards.
+"""
 
 
 def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequence[Target]) -> Candidates:

@@ -199,7 +199,7 @@ def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, 
     for group, members in _by_group(candidates.eligible).items():
         pace = pace_of(entry, members)
         if not isinstance(pace, Pace):
-            spared[GUARD, pace or "no pace is set"] += len(members)
+            spared[GUARD, pace or "no fault frequency is set"] += len(members)
             continue
         rates[group] = pacing.rate(turn, pace) * entry.monkey.want(members, rng)
         reason = "" if group in due.groups else pacing.reason_to_skip(turn, group, pace)

@@ -94,7 +94,7 @@ def integer(members: Mapping[str, Any], name: str, default: int = 0) -> int:
     if value is None:
         return default
     if isinstance(value, bool) or not isinstance(value, int) or not -_INT64 <= value < _INT64:
-        raise bad_body(f"json: {name} must be a whole number")
+        raise bad_body(f"json: {name} must be an integer")
     return value
 
 
@@ -121,4 +121,5 @@ def float32(members: Mapping[str, Any], name: str, default: float) -> float:
 
 
 def _no_constant(name: str) -> Any:
+    # The wording is that of Go's JSON parser, which rejects NaN and Infinity.
     raise ValueError(f"invalid character {name[0]!r} looking for beginning of value")

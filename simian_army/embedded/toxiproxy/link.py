@@ -19,14 +19,14 @@ _MS = 1000
 
 @dataclass(slots=True)
 class _Chunk:
-    """The data from one read. Its next delay is measured from ``since``, a time on the event loop's clock."""
+    """The bytes from one socket read. ``since`` is the event loop time from which the next delay is measured."""
 
     data: bytes
     since: float
 
 
 class ToxicPipe:
-    """Reads from one side and writes to the other, until one side or a toxic closes the connection."""
+    """Forwards one direction of a connection through the toxics, until a peer or a toxic closes the connection."""
 
     def __init__(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, rng: Random) -> None:
         self._source, self._sink, self._rng = source, sink, rng
@@ -125,13 +125,13 @@ class ToxicPipe:
 
     async def _write(self, data: bytes) -> None:
         if self._sink.is_closing():
-            raise ConnectionResetError("the other side is closed")
+            raise ConnectionResetError("the destination connection is closed")
         self._sink.write(data)
         await self._sink.drain()
 
     async def _reset(self, toxic: Toxic) -> None:
         await self._wait(toxic, toxic.attributes["timeout"] / _MS)
-        raise ConnectionResetError("reset by a toxic")
+        raise ConnectionResetError("connection reset by the reset_peer toxic")
 
     async def _delay(self, chunk: _Chunk, toxic: Toxic) -> None:
         latency, jitter = toxic.attributes["latency"], toxic.attributes["jitter"]
@@ -186,7 +186,7 @@ class ToxicPipe:
         if data:
             await self._pass(_Chunk(data, chunk.since), rest)
         if self._passed[toxic] >= limit:
-            raise ConnectionResetError("closed by a toxic")
+            raise ConnectionResetError("connection closed by the limit_data toxic")
 
     async def _wait(self, toxic: Toxic, seconds: float) -> bool:
         """Sleep for a toxic's delay. Return whether the toxic was removed during the wait."""

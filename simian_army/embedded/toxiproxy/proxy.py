@@ -143,7 +143,7 @@ def listen_address(listen: str) -> tuple[str, int]:
         return "127.0.0.1", 0
     host, colon, port = listen.rpartition(":")
     if not colon or not port.isdigit():
-        raise ApiError(500, f"listen tcp: address {listen}: missing port in address")
+        raise ApiError(500, f"listen tcp: address {listen}: missing port in address")  # the real server's wording
     must_be_local(listen)
     host = host.strip("[]")
     return _LOCAL.get(host, host), int(port)

@@ -60,7 +60,7 @@ class ToxiServer(EmbeddedServer):
         self._loop.stop()
 
     def apply(self, proxy: Mapping[str, Any]) -> dict[str, Any]:
-        """Create a proxy, and return it as the API describes it, with the address on which it listens.
+        """Create a proxy and return its API representation, which includes the actual listen address.
 
         Raises:
             ApiError: the proxy is invalid.

@@ -63,7 +63,7 @@ def toxic_of(value: Any) -> Toxic:
     kind, stream, name = text(fields, "type"), text(fields, "stream", "downstream"), text(fields, "name")
     toxicity = float32(fields, "toxicity", 1)
     if stream.lower() not in STREAMS:
-        raise ApiError(400, "stream was invalid, can be either upstream or downstream")
+        raise ApiError(400, "stream was invalid, can be either upstream or downstream")  # the real server's wording
     if kind not in ATTRIBUTES:
         raise ApiError(400, "invalid toxic type")
     given = object_of(fields.get("attributes"), "attributes")

@@ -18,14 +18,14 @@ WEEK = timedelta(days=7)
 
 
 class Frequency(Value):
-    """A group's ``planned`` number of faults, and the average number ``expected`` per week."""
+    """How often a group gets faults: ``planned`` is the count in the forecast, and ``expected`` the weekly average."""
 
     planned: int
     expected: float
 
 
 class FrequencyEstimate(Struct):
-    """Aggregates the forecasts of many runs.
+    """Estimates how often each group gets a fault, from the forecasts of many runs.
 
     Each run picks its targets at random, so the estimate divides a fault's probability evenly among all eligible
     targets. If the monkey selects one target from each group, the probability is divided among the groups instead. If

@@ -83,7 +83,7 @@ class SimulatedLedger(Struct):
     def advance(self, now: datetime) -> None:
         """Advance the simulation to ``now``.
 
-        Faults that have expired are reverted. Each one passes once its group has recovered.
+        Faults that have expired are reverted. Each is recorded as passed once its group has recovered.
         """
         self.now = now
         for fault in self._open:

@@ -59,7 +59,7 @@ class Forecast:
 
 
 class ScreenedCandidates(NamedTuple):
-    """The targets that are eligible at a given time, together with all targets found, grouped for the guards."""
+    """The result of screening. ``candidates`` has the eligible targets; ``neighbours`` indexes all targets found."""
 
     candidates: Candidates
     neighbours: Neighbours
@@ -85,7 +85,7 @@ class FrozenClock(Value):
 
 
 def forecast(context: EngineContext, entry: ConfiguredMonkey, at: datetime, found: Sequence[Target]) -> Forecast:
-    """Take the run at ``at`` through the engine's steps up to the injection, without writing anything.
+    """Simulate the run scheduled for ``at``, stopping before the injection. Nothing is written.
 
     Raises:
         PlatformError, LedgerError: a step could not read the platform or the ledger.

@@ -19,11 +19,11 @@ from simian_army.engine.outcome import DRY_RUN
 from simian_army.engine.select import pace_of
 from simian_army.scheduler.pacing import GUARD, Pacing
 
-CORRECT_LABELS = Fix("other", "fix the labels named in the reason; until then, the group is never selected")
+CORRECT_LABELS = Fix("other", "fix the group's kube-monkey labels; until then, the group is never selected")
 
 
 class PaceCheck(Value):
-    """Deny faults in groups whose turn has not come, for a monkey with `each_group`.
+    """Deny a fault if the monkey's per-group frequency (`each_group`) would make this run skip the group.
 
     ``members`` are the eligible members of the group.
     """
@@ -38,12 +38,12 @@ class PaceCheck(Value):
         """Check whether it is the group's turn for a fault at ``scene.now``. A manual run is always allowed."""
         pace = pace_of(self.entry, self.members)
         if not isinstance(pace, Pace):
-            return Verdict(GUARD, allowed=False, reason=pace or "no pace is set", fix=CORRECT_LABELS)
+            return Verdict(GUARD, allowed=False, reason=pace or "no fault frequency is set", fix=CORRECT_LABELS)
         turn = self.pacing.turn(replace(self.run, at=scene.now))
         reason = self.pacing.reason_to_skip(turn, selection_group_of(scene.fault.target), pace)
         unit = "working day" if pace.working else "day"
         least = f", with a minimum gap of {pace.least} {unit}{'s' if pace.least > 1 else ''}" if pace.least else ""
-        allowed = f"selected at random, {pace}{least}; a manual run is always possible"
+        allowed = f"the group is selected at random ({pace}{least}); you can start a manual run at any time"
         return Verdict(GUARD, not reason, reason or allowed)
 
 
@@ -60,7 +60,7 @@ class EmptyModeCheck(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny future scheduled runs, but allow a manual run now."""
         by_hand = scene.now <= self.now
-        suffix = "; a manual run with --target is always possible" if by_hand else ", as percentages are rounded down"
+        suffix = "; you can still run it manually with --target" if by_hand else ", as percentages are rounded down"
         return Verdict(self.name, by_hand, f"the monkey's mode selects 0 of {self.eligible} eligible targets{suffix}")
 
 

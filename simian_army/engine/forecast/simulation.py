@@ -90,7 +90,7 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            reason = "not checked: the forecast reads only a limited number of the selected targets"
+            reason = "not checked: the forecast reached its limit on the number of targets to read"
             return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)
@@ -121,7 +121,7 @@ class CachedHalts(Struct):
 
 
 class Simulation(Struct):
-    """Takes the runs of several days through the engine's steps in chronological order, without writing anything.
+    """Simulates several days of scheduled runs in chronological order, without writing anything.
 
     It assumes that the targets stay as they are and that every fault passes. Each run takes into account the faults
     that earlier runs would inject. ``inexact`` names the monkeys whose targets would be replaced in the meantime.

@@ -34,10 +34,10 @@ IDENTITY = "identity"
 """The only guard whose verdict depends on whether this is a dry run."""
 
 FIRES = 3
-"""How many of the next runs are explained for each monkey."""
+"""The number of upcoming runs that `simian why` reports for each monkey."""
 
 GROUPS = 10
-"""How many groups of a namespace are explained one by one."""
+"""The maximum number of groups that `simian why` reports in detail for a namespace."""
 
 
 class LaterAnswer(Value):
@@ -108,7 +108,7 @@ class UpcomingFires(Value):
 
 
 class CurrentAnswer(NamedTuple):
-    """The guards of one monkey, the scene that they checked, and their verdicts."""
+    """The result of running one monkey's guards at the current time. ``scene`` is the guards' input."""
 
     entry: ConfiguredMonkey
     scene: Scene

@@ -79,7 +79,7 @@ class AsgSuspend(Value):
     def observe(self, fault: Fault) -> Evidence:
         obj = self.port.get(fault.target)
         if obj is None:
-            return Evidence(holds=False, detail="the group no longer exists")
+            return Evidence(holds=False, detail="the Auto Scaling group no longer exists")
         suspended, marked = _suspended(obj), bool(self.port.describe_marks(obj))
         detail = f"suspended: {', '.join(suspended) or 'nothing'}; {'marked' if marked else 'not marked'}"
         is_changed = set(_ours(fault)) <= set(suspended)
@@ -91,7 +91,7 @@ class AsgSuspend(Value):
         for _ in range(MAX_STEPS):  # the final read verifies the last change
             obj = self.port.get(fault.target)
             if obj is None:
-                return Evidence(holds=True, detail="the group was deleted, so there is nothing to revert")
+                return Evidence(holds=True, detail="the Auto Scaling group was deleted, so there is nothing to revert")
             result = self._step(fault, mark, obj, steps)
             if result is not None:
                 return result
@@ -102,7 +102,7 @@ class AsgSuspend(Value):
         marked_by_us, suspended = self.port.has_mark(obj, mark), _suspended(obj)
         if not marked_by_us and self.port.describe_marks(obj):
             return Evidence(
-                holds=True, detail=f"not resumed: another fault is active ({self.port.describe_marks(obj)})"
+                holds=True, detail=f"processes not resumed: another fault is active ({self.port.describe_marks(obj)})"
             )
         # This works even if our mark was removed, because the undo data lists the processes that we suspended.
         remaining = [name for name in _ours(fault) if name in suspended]
@@ -116,7 +116,8 @@ class AsgSuspend(Value):
             self.port.unmark(fault.target, mark)
             steps.append("mark removed")
             return None
-        detail = f"{', '.join(steps)} (verified)" if steps else "nothing to undo: this run left no suspension or mark"
+        unchanged = "nothing to undo: the group has no suspended processes or fault mark from this run"
+        detail = f"{', '.join(steps)} (verified)" if steps else unchanged
         return Evidence(holds=True, detail=detail, facts={"suspended": suspended})
 
 

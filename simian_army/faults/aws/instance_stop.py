@@ -58,7 +58,7 @@ Start: TypeAlias = Callable[[Target], None]
 
 
 class _Revert(Struct):
-    """One attempt to revert a fault: the steps taken so far and, if the attempt is part of a batch, its result."""
+    """Tracks the steps of one attempt to revert a fault. In a batch revert, it also stores the result."""
 
     fault: Fault
     mark: Mark
@@ -247,7 +247,7 @@ class InstanceStop(Value):
             return f"stopping this {instance_type} instance erases its instance store" if erased else ""
         if risk == _PUBLIC_ADDRESS:
             addresses = ", ".join(addresses_of_aws(obj))
-            return f"its public address {addresses} is not an Elastic IP, so it would change" if addresses else ""
+            return f"the public IP {addresses} is not an Elastic IP and would change on restart" if addresses else ""
         keys = ", ".join(self.port.customer_keys(fault.target))
         why = "the instance cannot be restarted without kms:CreateGrant on that key"
         return f"a volume is encrypted with the KMS key {keys}, and {why}" if keys else ""
@@ -284,7 +284,9 @@ class InstanceStop(Value):
             return _under_way(revert.steps)
         if not self._must_start(revert, obj):
             self._unschedule(revert)  # the schedule would undo the other fault
-            return Evidence(holds=True, detail=f"left stopped for another fault ({self.port.describe_marks(obj)})")
+            return Evidence(
+                holds=True, detail=f"not restarted: another fault is active ({self.port.describe_marks(obj)})"
+            )
         start(revert.fault.target)
         self._started.add(revert.mark.mac)
         if failure := _start_failure(obj):
@@ -311,7 +313,7 @@ class InstanceStop(Value):
             return None
         self._started.discard(revert.mark.mac)
         done = ", ".join(step for step in steps if step != _NO_SCHEDULE)
-        unchanged = "nothing to undo: the instance is running and does not have this run's mark"
+        unchanged = "nothing to undo: the instance is running and has no fault mark from this run"
         detail = f"{done} (verified)" if done else unchanged
         return Evidence(holds=True, detail=detail, facts={"state": "running"})
 
@@ -341,7 +343,7 @@ def _refusal(obj: Json) -> str:
         return f"a {lifecycle} instance might not start again after it is stopped"
     if obj.get("RootDeviceType") != "ebs":
         return (
-            f"its root device is {obj.get('RootDeviceType') or 'unknown'}, and only EBS-backed instances can be stopped"
+            f"the root device is {obj.get('RootDeviceType') or 'unknown'}, but only EBS-backed instances can be stopped"
         )
     node = node_refusal(obj)
     return f"the instance is {node}" if node else ""

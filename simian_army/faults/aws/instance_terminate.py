@@ -20,7 +20,7 @@ class InstanceTerminate(MomentaryFault):
 
     name: ClassVar[str] = "instance-terminate"
     target_kind: ClassVar[str] = "instance"
-    afterwards: ClassVar[str] = "its Auto Scaling group, if it has one, launches a replacement"
+    afterwards: ClassVar[str] = "if the instance is in an Auto Scaling group, the group launches a replacement"
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
         ("ec2:DescribeInstanceAttribute",),

@@ -12,7 +12,7 @@ from simian_army.core.text import one_line
 from simian_army.faults.aws.common import READ_PERMISSIONS, MomentaryFault, last_check
 
 _OURS = "Simian Army:"
-"""The prefix of the stop reason of every task that this fault stops."""
+"""The ``stoppedReason`` prefix that identifies tasks stopped by this fault."""
 
 _LONGEST_REASON = 255  # StopTask's limit, in characters
 
@@ -28,7 +28,7 @@ class TaskStop(MomentaryFault):
 
     name: ClassVar[str] = "task-stop"
     target_kind: ClassVar[str] = "task"
-    afterwards: ClassVar[str] = "its service starts a new task"
+    afterwards: ClassVar[str] = "the ECS service starts a replacement task"
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
         ("ecs:ListClusters",),
@@ -50,12 +50,13 @@ class TaskStop(MomentaryFault):
         if "serviceStatus" not in facts:
             return "cannot read the task's service: check that ecs:DescribeServices is allowed"
         refusals = {
-            f"its service is {facts['serviceStatus']}, so the task would not be replaced": facts["serviceStatus"]
-            != "ACTIVE",
+            f"the service is {facts['serviceStatus']}, so the task would not be replaced": (
+                facts["serviceStatus"] != "ACTIVE"
+            ),
             "the service's last deployment failed, so the task would not be replaced: redeploy the service": (
                 facts["failedDeployment"]
             ),
-            f"its service is being deployed ({facts['deploying']}): wait for the deployment to end": facts["deploying"],
+            f"the service is being deployed ({facts['deploying']}): wait for the deployment to end": facts["deploying"],
             "stopping the service's only task would cause an outage: raise the desired count": facts["desired"] < 2,
         }
         return next((reason for reason, applies in refusals.items() if applies), "")

@@ -43,8 +43,8 @@ class ConfigFault(KeyFault):
         "key": KEY,
         "change": replace(
             CHANGE,
-            meaning=f"{CHANGE.meaning}. `dns` replaces host names with a nonexistent host: those in URLs and HOST:PORT "
-            "pairs, or all of them if the value is just a host or a list of hosts",
+            meaning=f"{CHANGE.meaning}. `dns` replaces host names with a nonexistent one. It recognises URLs, "
+            "HOST:PORT pairs, and values that consist only of host names",
             choices=(*CHANGE.choices, "dns"),
         ),
         "value": VALUE,
@@ -62,7 +62,7 @@ class ConfigFault(KeyFault):
     def prepare(self, fault: Fault) -> Json | None:
         key, config_map = self.read_key(fault), read_unmarked(self.port, fault)
         if fault.target.name == ROOT_CA:
-            raise Refused(f"{fault.target}: Kubernetes would restore it immediately")
+            raise Refused(f"{fault.target}: Kubernetes manages this ConfigMap and would undo the change immediately")
         expect_mutable(fault, config_map)
         for part in ("data", "binaryData"):
             before = value_at(config_map, (part, key))

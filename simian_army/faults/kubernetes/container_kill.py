@@ -36,12 +36,12 @@ class ContainerKill(MomentaryFault):
     name = "container-kill"
     target_kind = "pod"
     replaces = True
-    afterwards = "the node restarts the container"
+    afterwards = "the kubelet restarts the container"
     params = {"container": CONTAINER}
     undo = {
         "container": "name of the container",
         "restarts": "the container's restart count before the fault, used to detect the effect",
-        "grace": "the pod's grace period in seconds, which extends the wait for the effect",
+        "grace": "the pod's grace period in seconds, which is added to the time allowed for the restart",
     }
     permissions = EXEC_PERMISSIONS
 
@@ -59,7 +59,7 @@ class ContainerKill(MomentaryFault):
         container = find_container(self.port, fault)
         if container.pod_spec.get("shareProcessNamespace") or container.pod_spec.get("hostPID"):
             raise Refused(
-                f"{fault.target}: its containers share a process namespace, so {container.name} does not run as PID 1"
+                f"{fault.target}: cannot signal {container.name} as PID 1, because the process namespace is shared"
             )
         expect_restarted(fault, container.pod_spec, container.spec)
         grace = container.pod_spec.get("terminationGracePeriodSeconds")
@@ -79,7 +79,7 @@ class ContainerKill(MomentaryFault):
         undo = fault.undo or {}
         pod = self.port.get(fault.target)
         if pod is None:
-            return Evidence(holds=False, detail="the pod is gone")
+            return Evidence(holds=False, detail="the pod no longer exists")
         restarts = container_status(pod, str(undo.get("container"))).get("restartCount") or 0
         before = undo.get("restarts", restarts)
         detail = f"{undo.get('container')} has restarted {restarts} times ({before} before the fault)"

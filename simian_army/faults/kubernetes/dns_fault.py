@@ -51,7 +51,7 @@ class DnsFault(SettingFault):
         service = read_unmarked(self.port, fault)
         host = value_at(service, _HOST)
         if value_at(service, ("spec", "type")) != "ExternalName" or not isinstance(host, str):
-            raise Refused(f"{fault.target} points to pods, not to a host, because its type is not ExternalName")
+            raise Refused(f"{fault.target} is not an ExternalName Service, so it has no host name to change")
         if host == new_host:
             raise Refused(f"{fault.target} already points to {new_host}")
         undo = {"name": host, "to": new_host, "owners": owners_to_undo(service, _HOST)}

@@ -19,7 +19,7 @@ from simian_army.faults.kubernetes.common.pods import USER, is_ready, pod_user, 
 SHELL = ("/bin/sh", "-c")
 
 SPARE_SECONDS = 5
-"""Seconds after the fault's planned end at which Kubernetes stops the pod, even if the agent is gone."""
+"""Kubernetes stops the hog pod this many seconds after the fault's planned end, even if the agent is down."""
 
 SHELL_MEMORY = 32
 """The memory that is added to the pod's limit for its shell, in MiB."""
@@ -49,10 +49,10 @@ class HogFault(KubernetesFault):
         f"`activeDeadlineSeconds` stops the pod {SPARE_SECONDS} s after the fault should end; "
         "the stopped pod remains until deleted"
     )
-    params = {"image": Param(str, "image with sh, dd and sleep", default="busybox:1.37")}
+    params = {"image": Param(str, "container image; must include sh, dd and sleep", default="busybox:1.37")}
     undo = {
-        "struck": "the target that the signature on the fault's mark covers",
-        "bearers": "the pod that the fault creates, as kind/namespace/name; this pod carries the fault's mark",
+        "struck": "the fault's target, used to verify the signed annotation that marks the fault",
+        "bearers": "the created pod (kind/namespace/name), which has the annotation that marks the fault",
     }
     permissions = allow("get,list,create,delete", "pods")
     revert_permissions = allow("get,delete", "pods")

@@ -66,7 +66,7 @@ class JobSuspend(FieldFault):
             return changed
         active = value_at(job, ("status", "active")) or 0
         stopped = "Suspended" in _conditions(job) and not active
-        return Evidence(stopped, f"suspended, {active} pods are active", under_way=not stopped)
+        return Evidence(stopped, f"the Job is suspended (active pods: {active})", under_way=not stopped)
 
     def change(self, undo: Json) -> FieldChange:
         return FieldChange(_SUSPEND, undo.get("suspend"), after=True, owners=owners_from_undo(undo))

@@ -27,8 +27,9 @@ MOST_TESTS, DAY = 15, timedelta(hours=24)
 """AWS's quota for test failovers, and the rolling period that it applies to."""
 
 LONGEST_REPLACEMENT = timedelta(hours=1)
-"""After this time, a replacement whose end AWS never reported no longer counts as in progress."""
+"""A node replacement is assumed to have finished after this long, even if AWS has reported no completion event."""
 
+# text to match in the messages of ElastiCache events
 _TESTED = "Test Failover API called"
 _RECOVERING, _RECOVERED = "Recovering cache nodes", ("Finished recovery", "Recovery completed")
 _PROMOTED = "Failover *to replica node * completed"
@@ -139,7 +140,7 @@ class CacheFailover(Failover):
         tests = [event.at for event in events if _TESTED in event.message]
         if len(tests) >= MOST_TESTS:
             raise self.refusal(
-                f"this region had {len(tests)} test failovers in 24 h, and AWS allows {MOST_TESTS}; "
+                f"this region has had {len(tests)} test failovers in the last 24 h, and the AWS limit is {MOST_TESTS}; "
                 f"wait until {tests[-MOST_TESTS] + DAY:%Y-%m-%d %H:%M} UTC"
             )
 

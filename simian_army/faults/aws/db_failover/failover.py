@@ -17,7 +17,7 @@ GLOBAL, MAINTENANCE, OTHER_CLASS, PARAMETERS = RISKS = ("global", "maintenance",
 """Risks that make a failover cost more than a short outage. Each causes a refusal unless it is listed in ``accept``."""
 
 UNTOUCHED = "untouched"
-"""The key of the ``Evidence`` fact that is true if the target has not changed since ``prepare``."""
+"""A key in ``Evidence.facts``. Its value is True if the target has not changed since ``prepare``."""
 
 GONE = Evidence(holds=False, detail="the database or cache no longer exists")
 
@@ -76,7 +76,7 @@ class Failover(ABC):
         """Return the risks from parameter changes that are pending a reboot, and from scheduled maintenance."""
         risks = {}
         if names := ", ".join(restarts):
-            risks[PARAMETERS] = f"the failover may apply parameter changes that are pending a reboot of {names}"
+            risks[PARAMETERS] = f"the failover may apply pending-reboot parameter changes to {names}"
         if work := ", ".join(dict.fromkeys(maintenance)):
             risks[MAINTENANCE] = f"maintenance is pending ({work}) and may begin during the failover"
         return risks
@@ -108,7 +108,7 @@ def last(events: Sequence[Event], *phrases: str) -> Event | None:
 
 
 def beginning(events: Sequence[Event], now: datetime) -> str:
-    """Return the time after which AWS events belong to a failover that starts now, in ISO 8601 format.
+    """Return the start time of a new failover in ISO 8601 format. Later AWS events are attributed to that failover.
 
     The time allows for clock skew, but is never earlier than any of the existing ``events``.
     """

@@ -48,7 +48,7 @@ class DbFailover(MomentaryFault):
             "ID of the cache shard to fail over, as a quoted string; by default, a shard is chosen at random each day",
             example="0001",
         ),
-        "accept": Param(list[str], "side effects to accept", default=[], choices=RISKS),
+        "accept": Param(list[str], "risks to accept; any other risk blocks the failover", default=[], choices=RISKS),
     }
     undo: ClassVar[Mapping[str, str]] = {
         "writer": "the previous writer's name, or the zone of a Multi-AZ instance; empty for a cache in cluster mode",
@@ -86,7 +86,7 @@ class DbFailover(MomentaryFault):
         with last_check("no failover was requested"):
             seen = self.observe(fault)
         if not seen.facts.get(UNTOUCHED):  # the API has no idempotency token, and a repeat would fail back
-            raise failover.refusal(f"its state changed after it was checked: {seen.detail}")
+            raise failover.refusal(f"the target's state changed after the safety checks: {seen.detail}")
         failover.request(fault.undo or {})
 
     def observe(self, fault: Fault) -> Evidence:

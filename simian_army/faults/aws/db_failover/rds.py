@@ -61,7 +61,7 @@ class _RdsFailover(Failover):
     def _unchanged(self, events: Sequence[Event], writer: str, state: str, *, is_at_rest: bool) -> Evidence:
         """Return evidence that the writer is unchanged, because AWS has abandoned the failover or not yet finished it.
 
-        ``writer`` and ``state`` describe the writer instance and the database's state in the evidence's message.
+        ``writer`` and ``state`` are phrases for the message. They describe the writer and the database's status.
         """
         if given_up := last(events, *_GIVEN_UP):
             return Evidence(holds=False, detail=f"{writer}, and AWS reports: {given_up.message.rstrip('.')}")
@@ -88,7 +88,7 @@ class _RdsFailover(Failover):
 
     def _expect_no_replica(self, obj: Json) -> None:
         if source := next(filter(None, map(obj.get, _SOURCES)), ""):
-            raise self.refusal(f"it is a read replica of {source} and accepts no writes; fail over the source instead")
+            raise self.refusal(f"the database is a read replica of {source}; fail over the source instead")
 
     def _expect_no_blue_green(self, obj: Json) -> None:
         """Refuse a database that is part of a pending blue/green deployment, or that a switchover has replaced.
@@ -104,7 +104,7 @@ class _RdsFailover(Failover):
                     f"the blue/green deployment {name} replaced this database; fail over the new database instead"
                 )
             if not is_over and self.target.id in (each.get("Source"), each.get("Target")):
-                raise self.refusal(f"it is part of the blue/green deployment {name}; wait for the switchover")
+                raise self.refusal(f"the database is in the blue/green deployment {name}; wait for the switchover")
 
 
 class ClusterFailover(_RdsFailover):
@@ -118,17 +118,17 @@ class ClusterFailover(_RdsFailover):
         writers = [member for member in members if member["writer"]]
         self._expect_no_replica(obj)
         if len(writers) != 1:
-            hint = "fail over its primary cluster" if obj.get("GlobalClusterIdentifier") else "remove its opt-in tag"
+            hint = "fail over the primary cluster" if obj.get("GlobalClusterIdentifier") else "remove its opt-in tag"
             raise self.refusal(f"the cluster has {len(writers)} writers, but a failover needs exactly one; {hint}")
         writer, successors = writers[0], self._successors(obj)
         self._expect_no_blue_green(obj)
         risks = self._risks(obj)
         if name := obj.get("GlobalClusterIdentifier"):
-            risks[GLOBAL] = f"the cluster is in the global database {name}, whose readers in other regions also restart"
+            risks[GLOBAL] = f"the failover would also restart readers in other regions of the global database {name}"
         if other := next((each for each in successors if each["class"] != writer["class"]), None):
             risks[OTHER_CLASS] = (
                 f"{other['name']} ({other['class']}) may take over from {writer['name']} ({writer['class']}), "
-                "and would remain the writer"
+                "leaving the writer on a different instance class"
             )
         events = self._events("db-cluster", now - _RECENT)
         return FailoverPlan({"writer": writer["name"], "since": beginning(events, now)}, risks)

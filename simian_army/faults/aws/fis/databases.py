@@ -21,7 +21,10 @@ from simian_army.faults.aws.db_failover.rds import failover_type
 from simian_army.faults.aws.fis.refusals import candidates
 
 MOST_DATABASES = 10
-"""The maximum number of databases and caches per template. Each needs several requests, and space in the mark."""
+"""The maximum number of databases and caches per template.
+
+Each takes several API requests to check, and the databases' state must fit in the tags that mark the fault.
+"""
 
 _NO_PARAMS: Json = {"to": None, "shard": None}
 

@@ -30,7 +30,7 @@ from simian_army.platforms.aws.fis.actions import REBOOT
 from simian_army.platforms.aws.fis.template import Template
 
 LATE_START = 30.0
-"""Seconds during which an experiment may still appear after its start request got no response."""
+"""Seconds to wait for an experiment to appear if its start request got no response."""
 
 _START_TAKES = 60.0  # seconds; FIS resolves its targets before the first action
 _NAMED = 5  # how many reasons or resources a message lists; the rest are counted
@@ -154,7 +154,7 @@ class Fis(Value):
         yield from filter(None, [self.irreversible_because(fault)])
         yield from refusals.of_skipped_actions(template, fault.others)
         if any(other.kind == "network-interface" and other.facts.get(fis.IS_DATABASE) for other in fault.others):
-            yield "a target subnet contains a database or cache, whose standby and recovery are not checked"
+            yield "a target subnet contains a database or cache, which is not checked for a standby or for recovery"
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
             yield "the injected API errors affect everything that uses the role, but only the role's opt-in is checked"
@@ -195,7 +195,7 @@ class Fis(Value):
         obj = self.port.get(fault.target)
         mark = _mark_among(obj["Tags"], fault) if obj else None
         if mark is None:
-            detail = "the template is not marked" if obj else "the template was deleted"
+            detail = "the template has no fault mark" if obj else "the template was deleted"
             return Evidence(holds=False, detail=detail, code=Code.LOST_MARK if obj else Code.OTHER)
         experiment, start = self._find(fault, mark), self._start(fault, mark)
         if experiment is None:
@@ -286,7 +286,7 @@ class Fis(Value):
             raise
         if experiment is None and start.sent is not None and self.clock.monotonic() < start.sent + LATE_START:
             return Evidence(
-                holds=False, detail="FIS has not confirmed the experiment, but may still start it", under_way=True
+                holds=False, detail="FIS does not list the experiment yet, but may still start it", under_way=True
             )
         if experiment and experiment.status not in (*ENDED, "stopping"):
             experiment = self._stop(fault, experiment)
@@ -294,7 +294,7 @@ class Fis(Value):
             return Evidence(holds=False, detail=f"{experiment}; waiting for it to end", under_way=True)
         self.port.unmark(fault.target, mark)
         if (obj := self.port.get(fault.target)) and self.port.has_mark(obj, mark):
-            return Evidence(holds=False, detail="the template is still marked", under_way=True)
+            return Evidence(holds=False, detail="the template still has the fault mark", under_way=True)
         self._starts.pop(_token(fault, mark), None)
         if experiment is None:
             return Evidence(holds=True, detail="FIS has no experiment for this run")

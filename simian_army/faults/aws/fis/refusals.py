@@ -15,7 +15,7 @@ from simian_army.platforms.aws.fis.actions import REBOOT_DB, Action
 from simian_army.platforms.aws.fis.template import Template, TemplateTarget
 
 MOST_CANDIDATES = 200
-"""The maximum number of resources that FIS may select from. The mark lists them all, and must fit in ten tags."""
+"""The maximum number of resources that FIS may select from. Their hashes must fit in the fault mark's ten tags."""
 
 FAILOVER = "simian-army/chaos.db-failover"
 
@@ -53,7 +53,7 @@ def _of_action(action: Action, template: Template) -> Iterator[str]:
 def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
     account, _, region = scope.partition("/")
     if target.resource_type not in fis.RESOURCE_TYPES:
-        yield f"has type {one_line(target.resource_type, 128)}, whose opt-in cannot be checked: remove the target"
+        yield f"has type {one_line(target.resource_type, 128)}, which cannot be checked for opt-in: remove the target"
     elif target.resource_type == fis.ROLE and not target.resource_arns:
         yield "selects IAM roles by tag, so the roles cannot be checked: list them in resourceArns"
     elif not target.is_bounded:
@@ -71,7 +71,7 @@ def of_length(template: Template, hold: timedelta) -> Iterator[str]:
     """
     if template.length > hold:
         lengths = f"the template's actions take {span(template.length)}, but `hold` is {span(hold)}"
-        yield f"{lengths}: set `hold` to a minute more than the actions take, or shorten them"
+        yield f"{lengths}: increase `hold` to the actions' duration plus one minute, or shorten the actions"
 
 
 def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
@@ -103,7 +103,7 @@ def _of_resource(other: Target) -> Iterator[str]:
     if other.kind in _MAY_BE_NODES:
         yield node_refusal({"Tags": other.labels})
     if marks.LABEL in other.labels:
-        yield "which already has a fault: wait until that fault ends"
+        yield "which already has an active fault: wait until that fault ends"
     # A failover affects the whole cluster, whichever member is targeted, so the cluster must opt in.
     owner = other.levels[0] if other.levels else None
     values = [(owner.labels or {} if owner else other.labels).get(FAILOVER), other.labels.get(FAILOVER, "enabled")]

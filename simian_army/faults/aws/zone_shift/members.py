@@ -28,8 +28,8 @@ _OUTSIDE_THE_VPC = "all"
 
 # Such nodes fail their health checks by design, and ELB reports them exactly like broken ones.
 _LOCAL_TRAFFIC = (
-    ". If the load balancer belongs to a Kubernetes Service with `externalTrafficPolicy: Local`, nodes that run none "
-    "of the Service's pods are never healthy, so use IP targets instead"
+    ". If the load balancer belongs to a Kubernetes Service with `externalTrafficPolicy: Local`, use IP targets: "
+    "nodes without any of the Service's pods always fail their health checks"
 )
 
 
@@ -63,24 +63,24 @@ def read_members(region: AwsRegion, target: Target, obj: Json) -> list[Members]:
 
 def _instances(target: Target, group: Json) -> Members:
     if refusal := node_refusal(group):
-        raise Refused(f"{target}: each of its instances is {refusal}")
+        raise Refused(f"{target}: each instance in the group is {refusal}")
     weights, wanted = facts.weights(group), group.get("DesiredCapacity") or 0
     if (serving := sum(weights.values())) < wanted:
-        raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait until they all are")
+        raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait for the rest")
     zones = [each.get("AvailabilityZone") for each in group.get("Instances") or () if each.get("InstanceId") in weights]
     return Members("instances in service", Counter(zones))
 
 
 def _nodes(region: AwsRegion, target: Target, cluster: Json) -> Members:
     if cluster.get("status") != "ACTIVE":
-        raise Refused(f"{target}: its status is {cluster.get('status')}; wait until it is ACTIVE")
+        raise Refused(f"{target}: the cluster's status is {cluster.get('status')}; wait until it is ACTIVE")
     nodes = _zones_of_instances(region, "tag-key", [f"kubernetes.io/cluster/{target.name}"])
     return Members("running nodes", Counter(nodes.values()))
 
 
 def _targets(region: AwsRegion, target: Target, balancer: Json) -> Iterator[Members]:
     if (state := facts.at(balancer, "State.Code")) != "active":
-        raise Refused(f"{target}: its state is {state}; wait until it is active")
+        raise Refused(f"{target}: the load balancer's state is {state}; wait until it is active")
     if balancer.get("Type") == "application":
         _expect_no_balancer_in_front(region, target)
     for group in groups_behind(region, target.id):
@@ -104,7 +104,7 @@ def _expect_no_balancer_in_front(region: AwsRegion, target: Target) -> None:
         in_front = group.get("LoadBalancerArns") if group.get("TargetType") == "alb" else None
         if in_front and target.id in map(id_of, targets_of(region, group)):
             raise Refused(
-                f"{target}: it is a target of the Network Load Balancer {in_front[0].split('/')[-2]}, which would "
+                f"{target} is a target of the Network Load Balancer {in_front[0].split('/')[-2]}, which would "
                 "keep sending requests to the zone; shift that load balancer instead"
             )
 

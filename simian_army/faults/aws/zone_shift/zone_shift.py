@@ -32,12 +32,12 @@ _ZONE = r"[a-z]+(-[a-z]+)+-\d+[a-z]|[a-z]+\d+-az\d+"
 _EFFECTS = {
     LoadBalancers.kind: "no new requests go to {zone}, which has {there} of the {total} healthy targets",
     EksClusters.kind: (
-        "pods in {zone}, which has {there} of the {total} nodes, get no requests even if they did not opt in, and no "
-        "new pods start there; EKS may take minutes to apply the shift and to undo it"
+        "{zone} has {there} of the {total} nodes; pods there stop receiving traffic even if they did not opt in, and "
+        "no new pods start there. EKS may take several minutes to apply or undo the shift"
     ),
     "asg": (
         "the group stops scaling in and launches no instances in {zone}; the instances there ({there} of {total}) "
-        "still get requests, unless their load balancer is also shifted"
+        "still receive traffic, unless their load balancer is also shifted"
     ),
 }
 
@@ -68,13 +68,13 @@ class ZoneShift(Value):
     params: ClassVar[Params] = {
         "zone": Param(
             str,
-            "zone name or ID; by default, the zone that another `zone-shift` is already shifting, if any; otherwise "
-            "each zone is chosen in turn",
+            "zone name or ID. If omitted, the fault uses the same zone as any active `zone-shift`, or else rotates "
+            "through the zones",
             example="eu-west-1a",
         ),
         "max_percent": Param(
             int,
-            "maximum share of the instances, nodes or each target group's healthy targets that may be in the zone",
+            "maximum share of capacity (instances, nodes, or healthy targets per target group) in the shifted zone",
             default=50,
             least=1,
             most=100,
@@ -86,7 +86,7 @@ class ZoneShift(Value):
             example=["shop"],
         ),
     }
-    undo: ClassVar[Mapping[str, str]] = {"zone": "the zone ID; the revert finds the shift by its comment"}
+    undo: ClassVar[Mapping[str, str]] = {"zone": "the ID of the zone that traffic is shifted away from"}
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
         ("ec2:DescribeAvailabilityZones",),
@@ -274,7 +274,7 @@ def _expect_consent_for_pods(target: Target, cluster: Json, accepted: Sequence[s
     if not accepted or not matches_patterns(target.name, tuple(accepted)):
         missing.append(f"the fault's `params` must include `all_pods_of: [{target.name}]`")
     if missing:
-        raise Refused(f"{target}: a shift affects even pods that have not opted in; {', and '.join(missing)}")
+        raise Refused(f"{target}: a shift also affects pods that have not opted in; {', and '.join(missing)}")
 
 
 def _enabling(target: Target) -> str:

@@ -90,9 +90,9 @@ class ZoneChoice(Value):
 
     def _objection(self, zone: Zone) -> str:
         if not self.members:
-            return "it has no healthy targets, instances or nodes in any zone, so a shift would test nothing"
+            return "no zone has healthy targets, instances or nodes, so a shift would test nothing"
         if not self._count(zone):
-            return f"it has no members in {zone}, so a shift would test nothing; choose another zone"
+            return f"the resource has no capacity in {zone}, so a shift would test nothing; choose another zone"
         for members in self.members:
             there = members.by_zone.get(zone.name, 0)
             total = sum(members.by_zone.get(each.name, 0) for each in self.zones)

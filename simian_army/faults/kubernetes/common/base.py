@@ -94,4 +94,4 @@ def expect_host_name(fault: Fault, name: str) -> None:
     """
     value = fault.params.get(name)
     if value is not None and (len(value) > 253 or not _HOST_NAME.fullmatch(value)):
-        raise Refused(f"{fault.kind}: {name} is {value!r}; use a host name")
+        raise Refused(f"{fault.kind}: `{name}` must be a valid host name, got {value!r}")

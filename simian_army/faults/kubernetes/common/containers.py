@@ -38,10 +38,10 @@ def find_container(port: KubernetesExecPort, fault: Fault) -> Container:
     containers = {str(container.get("name")): container for container in items_at(pod, ("spec", "containers"))}
     name = fault.params.get("container") or next(iter(containers), "")
     if name not in containers:
-        raise Refused(f"{fault.target} has no container {name!r}; it has {', '.join(containers) or 'none'}")
+        raise Refused(f"{fault.target} has no container {name!r}; available: {', '.join(containers) or 'none'}")
     status = container_status(pod, name)
     if "running" not in (status.get("state") or {}):
-        raise Refused(f"{fault.target}: its container {name} is not running")
+        raise Refused(f"{fault.target}: container {name} is not running")
     return Container(name, int(status.get("restartCount") or 0), containers[name], pod["spec"])
 
 
@@ -69,4 +69,4 @@ def expect_restarted(fault: Fault, pod_spec: Json, container: Json) -> None:
     policy = container.get("restartPolicy") or pod_spec.get("restartPolicy") or "Always"
     if policy != "Always":  # with OnFailure, a container that exits with 0 on SIGTERM is not restarted
         name = container.get("name")
-        raise Refused(f"{fault.target}: {name} may not be restarted afterwards (restartPolicy: {policy})")
+        raise Refused(f"{fault.target}: container {name} might not restart after the fault (restartPolicy: {policy})")

@@ -32,7 +32,7 @@ class CreatedObject(Value):
     def undo(self) -> dict[str, Any]:
         """Return the undo data, which identify both the fault's target and the created object.
 
-        Both are needed because the mark is signed for the target but stored on the created object.
+        Both are needed because the fault mark is stored on the created object, while its signature covers the target.
 
         Raises:
             Refused: an object with this name already exists.
@@ -85,7 +85,7 @@ class CreatedObject(Value):
             if obj is None:
                 return Evidence(holds=True, detail=detail)
             if not (self.port.unmark(obj, mark) or self._is_ours(obj)):
-                detail = f"the {self.kind} does not have this run's mark, so it was not deleted"
+                detail = f"the {self.kind} has no fault mark from this run, so it was not deleted"
                 return Evidence(holds=True, detail=detail)
             if is_terminating(obj):
                 return Evidence(holds=False, detail=f"the {self.kind} is being deleted", under_way=True)

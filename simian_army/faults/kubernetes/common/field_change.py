@@ -27,7 +27,7 @@ OWNERS = (
 
 
 class FieldChange(Value):
-    """A field, its value before the fault, and the value that the fault sets; None means that the field is not set."""
+    """A fault's change to one field, from ``before`` to ``after``. A value of None means that the field is unset."""
 
     path: tuple[str, ...]
     before: Any
@@ -57,8 +57,8 @@ class FieldChange(Value):
             return UndoPatch([], f"{self} was changed by another user or controller, so it was left as is")
         if merged is None:
             problem = f"{self} was edited during the fault, and the fault's change cannot be separated from that edit"
-            return UndoPatch([], f"{problem}: restore the original lines by hand", names_us(value), blocked=True)
-        summary = f"{self} was changed by another writer; that edit was kept, and the fault's change was removed"
+            return UndoPatch([], f"{problem}: restore the original lines manually", names_us(value), blocked=True)
+        summary = f"{self} was edited during the fault; that edit was kept, and the fault's change was removed"
         return UndoPatch(set_value(obj, self.path, merged), summary, names_us(self.after))
 
     def without_our_part(self, value: Any) -> Any:
@@ -99,7 +99,9 @@ class FieldFault(KubernetesFault):
         path = self._path()
         before, after = value_at(obj, path), self.new_value(obj, params)
         if is_same(before, after):
-            raise Refused(f"{fault.target}: {self.restores[0]} already has that value, so nothing would change")
+            raise Refused(
+                f"{fault.target}: {self.restores[0]} already has the requested value, so nothing would change"
+            )
         return self.try_change(fault, obj, {"before": before, "after": after, "owners": owners_to_undo(obj, path)})
 
     def change(self, undo: Json) -> FieldChange:

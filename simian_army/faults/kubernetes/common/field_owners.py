@@ -22,7 +22,7 @@ OUR_MANAGER = "simian-army"
 TRIES = 5
 
 Owner: TypeAlias = tuple[str, str, str, str]
-"""Manager, operation (Apply or Update), subresource and API version of an entry of ``managedFields``."""
+"""Identifies a ``managedFields`` entry by its manager, operation (Apply or Update), subresource and API version."""
 
 Path: TypeAlias = Sequence[str]
 """The path of a field, such as ``("spec", "replicas")``."""
@@ -75,7 +75,7 @@ def _replace_entries(
         except (Conflict, Gone):
             continue
         return ""
-    return f"{target} changed {TRIES} times while the owners of {'.'.join(path)} were being restored; try again"
+    return f"{target} changed during all {TRIES} attempts to restore the field managers of {'.'.join(path)}; try again"
 
 
 def _restored_entries(obj: Json, path: Path, owners: Sequence[Owner]) -> list[dict[str, Any]] | None:

@@ -28,27 +28,27 @@ class Deployer(Value):
 DEPLOYERS: Mapping[str, Deployer] = {
     "Argo CD": Deployer(
         ("argocd",),
-        "with selfHeal, it restores the field within seconds",
+        "restores the field within seconds if selfHeal is enabled",
         "add {path} to ignoreDifferences in the Application",
     ),
     "Flux": Deployer(
         ("fluxcd.io", "kustomize-controller", "helm-controller"),
-        "it restores the field when it reconciles",
+        "restores the field at the next reconciliation",
         "add {path} to the ignore rules of the Kustomization or HelmRelease, or suspend reconciliation",
     ),
     "Config Sync": Deployer(
         ("configsync.gke.io", "configmanagement.gke.io"),
-        "it restores the field within seconds",
+        "restores the field within seconds",
         "add the annotation `client.lifecycle.config.k8s.io/mutation: ignore` to the object's manifest",
     ),
     "Rancher Fleet": Deployer(
         ("objectset.rio.cattle.io", "fleet.cattle.io", "fleetagent"),
-        "with correctDrift, it restores the field",
+        "restores the field if correctDrift is enabled",
         "turn correctDrift off",
     ),
     "kapp-controller": Deployer(
         ("kapp.k14s.io", "kapp-controller"),
-        "it restores the field when it reconciles",
+        "restores the field at the next reconciliation",
         "set spec.paused on the App",
         manager="kapp",  # kapp-controller deploys with the kapp CLI
     ),
@@ -85,9 +85,9 @@ def healing_warnings(fault: Fault, path: Path, owners: Iterable[Owner]) -> Itera
     if name:
         tool = DEPLOYERS[name]
         setting = tool.setting.format(path=pointer(path))
-        problem = f"{name} manages {field} on this {fault.target.kind}: {tool.restores}, which ends the fault"
+        problem = f"{name} manages {field} on this {fault.target.kind} and {tool.restores}, ending the fault early"
         yield f"{problem}; to prevent this, {setting}"
     owner = next((level for level in fault.target.levels if level.kind not in PASSIVE), None)
     if owner:
-        problem = f"its operator may restore {field}, which ends the fault"
+        problem = f"the owner's controller may restore {field}, ending the fault early"
         yield f"{owner.kind} {owner.name} owns this {fault.target.kind}: {problem}; choose a target without an owner"

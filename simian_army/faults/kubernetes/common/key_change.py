@@ -14,7 +14,7 @@ from simian_army.faults.kubernetes.common.pods import pods_using
 from simian_army.faults.kubernetes.common.text_merge import UNKNOWN_HOST, revert_lines
 
 KEY = Param(str, "the key to change", required=True)
-VALUE = Param(str, "the new value, for `change: set`")
+VALUE = Param(str, "the new value; used with `change: set`")
 CHANGE = Param(
     str, "how to change the key; by default `set` if `value` is given, else `empty`", choices=("set", "remove", "empty")
 )
@@ -109,7 +109,7 @@ def changed_value(fault: Fault, before: str, *, encoded: bool = False) -> str | 
     if encoded:
         after = base64.b64encode(after.encode()).decode()
     if after == before:
-        raise Refused(f"{fault.target}: the key already has that value, so nothing would change")
+        raise Refused(f"{fault.target}: the key already has the requested value, so nothing would change")
     return after
 
 
@@ -129,5 +129,5 @@ def _replace_hosts(fault: Fault, text: str) -> str:
     if not count and _HOST_LIST.fullmatch(text.strip()):
         replaced, count = re.subn(r"[^,\s]+", UNKNOWN_HOST, text)
     if not count:
-        raise Refused(f"{fault.target}: the value contains no URL, HOST:PORT or list of hosts")
+        raise Refused(f"{fault.target}: `change: dns` found no URL, HOST:PORT or list of hosts in the value")
     return replaced

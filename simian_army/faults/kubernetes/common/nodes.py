@@ -78,7 +78,7 @@ def _read_nodes(port: KubernetesBatchPort, targets: Sequence[Target]) -> Mapping
 
 def _not_patched(target: Target, node: Json | None, undo: Json) -> Evidence:
     if node is None:
-        return Evidence(holds=True, detail="the node is gone, along with the fault's mark")
+        return Evidence(holds=True, detail="the node no longer exists, so there is nothing to revert")
     return unmarked_evidence(target, node, uncordon_patch(node, undo))
 
 
@@ -96,7 +96,7 @@ def _patched(
     if isinstance(result, SimianError):
         return Evidence(holds=False, detail=str(result))
     if after is not None and port.unmark(after, mark):
-        return Evidence(holds=False, detail="the server accepted the change, but the node still has the fault's mark")
+        return Evidence(holds=False, detail="the API server accepted the patch, but the node still has the fault mark")
     return Evidence(holds=True, detail=f"{undo.summary}; verified")
 
 
@@ -110,7 +110,7 @@ Without them, a node that has had no pods for ten minutes is considered unneeded
 _ADDED = "simian-army/keeps-node"
 """The annotation that lists the autoscaler annotations added by the fault.
 
-It identifies them even if the mark has been removed, and watchdogs of earlier releases read only this list.
+It lets the revert remove them even if the fault mark is gone. Watchdogs from earlier releases also depend on it.
 """
 
 UNDO_ANNOTATIONS = {"annotations": "the annotations that the fault adds so that autoscalers do not remove the node"}
@@ -159,7 +159,7 @@ def release_node(node: Json, undo: Json) -> UndoPatch:
     else:
         names = [name for name in enabled if name in _planned(node, undo)]
     is_unknown = enabled and _ADDED not in present and "annotations" not in undo  # recorded by an earlier release
-    note = f" (kept {', '.join(enabled)}, which the fault may have added)" if is_unknown else ""
+    note = f" (left {', '.join(enabled)} in place; remove manually if added by the fault)" if is_unknown else ""
     return UndoPatch([{"op": "remove", "path": _path(name)} for name in names], note, certain=_ADDED in present)
 
 

@@ -52,7 +52,7 @@ def read_pod(port: KubernetesPort, fault: Fault) -> dict[str, Any]:
     """
     pod = port.get(fault.target)
     if pod is None or is_terminating(pod):
-        raise Refused(f"{fault.target} is gone or being deleted")
+        raise Refused(f"{fault.target} no longer exists or is being deleted")
     return pod
 
 

@@ -27,7 +27,7 @@ def pods_of_workload(workload: Target) -> Selector:
     """
     query = workload.facts.get("selects")
     if not isinstance(query, str) or not query:
-        raise PlatformError(f"{workload}: its pods are unknown, because its spec.selector cannot be read")
+        raise PlatformError(f"{workload}: cannot find the workload's pods, because spec.selector cannot be read")
     return Selector(kind="pod", scopes=(workload.scope,), labels=query)
 
 
@@ -78,14 +78,14 @@ def waiting_reason(pod: Json) -> str:
 
 
 USER = 65532
-"""The non-root UID that our image and our other containers run as."""
+"""The non-root UID used by the Simian Army image and by the containers that faults create."""
 
 _RANGE = "openshift.io/sa.scc.uid-range"
 """The namespace annotation with the UID range: ``1000650000/10000`` (start and size) or ``1000650000-1000659999``."""
 
 
 def pod_user(port: KubernetesCreatePort, namespace: str) -> int:
-    """Return the UID that our pods run as: the first in the namespace's range, or ``USER`` if it has no range.
+    """Return the UID for a fault's pods: the first in the namespace's range, or ``USER`` if it has no range.
 
     OpenShift assigns each namespace a UID range and rejects pods whose UID is outside that range.
 

@@ -16,8 +16,8 @@ TRIES = 5
 """The maximum number of attempts to revert an object that other writers keep changing."""
 
 NOT_MARKED = (
-    "this run's mark is gone, so nothing was changed: the fault was already reverted or never injected, "
-    "or another writer took over the target"
+    "nothing to undo: the target has no fault mark from this run "
+    "(already reverted, never injected, or overwritten by another user or controller)"
 )
 """The message of a revert that finds nothing to do, such as a retry after an interrupted revert."""
 
@@ -25,9 +25,8 @@ NOT_MARKED = (
 class UndoPatch(Value):
     """The JSON Patch operations that undo a fault on an object (empty if nothing remains), with a summary.
 
-    ``certain`` is True if only a fault could have made the change, in which case the change is undone even if our mark
-    is gone. ``blocked`` is True if part of the fault must be removed manually, as the summary explains; the mark then
-    stays.
+    - ``certain``: only a fault could have made the change, so it is safe to undo even if the fault mark is gone.
+    - ``blocked``: part of the fault must be removed manually, as the summary explains. The fault mark stays in place.
     """
 
     operations: list[Json]
@@ -37,7 +36,7 @@ class UndoPatch(Value):
 
 
 MakeUndo: TypeAlias = Callable[[Json], UndoPatch]
-"""A function that returns the undo patch for an object's current state, whether or not it still has our mark."""
+"""A function that returns the undo patch for an object's current state, with or without the fault mark."""
 
 
 def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo) -> Evidence:
@@ -50,7 +49,7 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
     for _ in range(TRIES + 1):  # the last round only verifies
         obj = port.get(fault.target)
         if obj is None:
-            return Evidence(holds=True, detail=f"the {fault.target.kind} is gone, along with the fault's mark")
+            return Evidence(holds=True, detail=f"the {fault.target.kind} was deleted, so there is nothing to revert")
         undo = make_undo(obj)
         # ``unmark`` only builds patch operations, so here it tests whether the object has our mark.
         if undo.blocked and (port.unmark(obj, mark) or (undo.certain and not marks.is_marked(obj))):
@@ -77,7 +76,7 @@ def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) ->
         return UndoPatch([*unmark, *undo.operations], f"{undo.summary}, mark removed")
     operations = [*undo.operations, *marks.remove_about(obj)]
     if operations and (undo.certain or not (undo.operations or undo.blocked)) and not marks.is_marked(obj):
-        return UndoPatch([same_version(obj), *operations], f"{undo.summary}, although another writer removed our mark")
+        return UndoPatch([same_version(obj), *operations], f"{undo.summary}, and the fault mark was already gone")
     return UndoPatch([], "")
 
 
@@ -90,7 +89,7 @@ def unmarked_evidence(target: Target, obj: Json, undo: UndoPatch) -> Evidence:
     """
     if not (undo.operations or undo.blocked) or marks.is_marked(obj):
         return Evidence(holds=True, detail=NOT_MARKED)
-    detail = f"another writer removed our mark from {target}, which still has the fault's change"
+    detail = f"another user or controller removed the fault mark from {target}, but the change is still present"
     return Evidence(holds=False, detail=detail, code=Code.LOST_MARK)
 
 
@@ -111,7 +110,7 @@ def altered_error(fault: Fault, field: str, reverted: Evidence) -> SimianError:
     immediately and passes the result as ``reverted``.
     """
     problem = (
-        f"{fault.target}: the value that the server stored in {field} differs from the one we sent "
+        f"{fault.target}: the API server stored a different value in {field} than was requested "
         "(possibly because of an admission webhook)"
     )
     return Refused(f"{problem}; reverted") if reverted.holds else Unknown(f"{problem}: {reverted.detail}")

@@ -60,7 +60,7 @@ def shares_lines(left: str, right: str) -> bool:
 
 
 class _Hunk(Value):
-    """A changed range of lines in the injected text (``start`` to ``end``), and the ``original`` lines it replaced."""
+    """A diff hunk: the fault replaced the ``original`` lines with lines ``start`` to ``end`` of the new text."""
 
     start: int
     end: int

@@ -55,8 +55,8 @@ class ProxyFault(KubernetesFault):
     undo = {
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
-        "struck": "the target that the signature on the fault's mark covers",
-        "bearers": "the helper Service that the fault creates, as kind/namespace/name; it also carries the mark",
+        "struck": "the fault's target, used to verify the signed annotation that marks the fault",
+        "bearers": "the helper Service (kind/namespace/name), which also has the annotation that marks the fault",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)
@@ -149,7 +149,7 @@ class ProxyFault(KubernetesFault):
         reports = self._proxies(fault, undo).end(mark)
         if reports.awaited:
             return Evidence(
-                holds=False, detail=f"{restored.detail}; the last measurement is in progress", under_way=True
+                holds=False, detail=f"{restored.detail}; waiting for the final latency measurement", under_way=True
             )
         deleted = helper.delete(mark)
         if not deleted.holds:
@@ -163,7 +163,7 @@ class ProxyFault(KubernetesFault):
         """Describe the field's state after the revert."""
         service = self.port.get(fault.target)
         if service is None:
-            return "the service is gone"
+            return "the Service no longer exists"
         is_before = value_at(service, change.path) == change.before
         outcome = "restored" if is_before else "was changed by another user or controller, so it was left as is"
         return f"{change} {outcome}, proxy pods deleted"

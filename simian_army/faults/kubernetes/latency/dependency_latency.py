@@ -25,11 +25,11 @@ DNS_SECONDS = 60.0
 """Seconds for which clients may use a stale DNS record: DNS servers cache it for 30 s, and Java for another 30 s."""
 
 DRAIN_SECONDS = 90.0
-"""Seconds after the fault ends at which the proxy pods close any remaining connections."""
+"""The proxy pods close any remaining connections this many seconds after the fault ends."""
 
 SLICE = "endpointslice"
 PUBLISHED_WITHIN = 30.0
-"""Seconds within which the proxy pods' DNS name must resolve to them."""
+"""Seconds to wait for the helper Service to start routing to the proxy pods."""
 
 _HOST = ("spec", "externalName")
 _ADDRESSES = (*allow("list", "nodes"), *allow("list", "services"), *allow("list", "endpointslices.discovery.k8s.io"))
@@ -101,7 +101,7 @@ class DependencyLatency(ProxyFault):
             ports = _ports(fault, service)
             yield f"connections to ports other than {', '.join(map(str, ports))} will fail; list all ports in `ports`"
             if find_greeting(str(value_at(service, _HOST)), ports, fault.params.get("probe")) is None:
-                yield f"nothing will be measured: {why_no_greeting(ports)}"
+                yield f"latency will not be measured: {why_no_greeting(ports)}"
 
     def helper_spec(self, service: Json, proxies: Json) -> dict[str, Any]:
         # headless, so its name resolves directly to the pods, which stay reachable for a while after it is deleted
@@ -175,10 +175,10 @@ def _ports(fault: Fault, service: Json) -> list[int]:
     listed = items_at(service, ("spec", "ports"))
     for port in listed:
         if port.get("protocol", "TCP") != "TCP":
-            raise Refused(f"{fault.target}: port {port['port']} is {port['protocol']}, and proxy pods carry only TCP")
+            raise Refused(f"{fault.target}: port {port['port']} is {port['protocol']}, but proxy pods support only TCP")
     ports = _ports_param(fault) or [int(port["port"]) for port in listed]
     if not ports:
-        advice = "add the ports that clients use to its spec.ports, or set params: {ports: [443]}"
+        advice = "list the ports that clients use in spec.ports, or in the fault's `params`, such as `ports: [443]`"
         raise Refused(f"{fault.target} does not list any ports; {advice}")
     if API_PORT in ports:
         raise Refused(f"{fault.target}: port {API_PORT} is reserved for toxiproxy in the proxy pods")
@@ -188,5 +188,5 @@ def _ports(fault: Fault, service: Json) -> list[int]:
 def _ports_param(fault: Fault) -> list[int]:
     ports = fault.params.get("ports") or []
     if not all(0 < port < 65536 for port in ports):
-        raise Refused(f"{fault.kind}: ports is {ports!r}; use a list of port numbers, such as [443]")
+        raise Refused(f"{fault.kind}: `ports` must be a list of port numbers from 1 to 65535, got {ports!r}")
     return list(dict.fromkeys(ports))

@@ -51,7 +51,7 @@ PERMISSIONS = tuple(
 )
 
 REASON = (
-    "its load balancer targets pods directly, so clients would get errors until the proxy pods pass its health checks; "
+    "the load balancer targets pods directly, so requests would fail until the proxy pods pass its health checks; "
     "make the load balancer target nodes, or choose another Service"
 )
 
@@ -73,13 +73,13 @@ _AWS = ("service.k8s.aws/", "eks.amazonaws.com/", "gateway.k8s.aws/", "alb.ingre
 """Prefixes of the classes, controllers and annotations that indicate an AWS load balancer of any target type."""
 
 _GROUPS = {"cloud.google.com/neg": "exposed_ports", "cloud.google.com/neg-status": "network_endpoint_groups"}
-"""Google Cloud's annotations for network endpoint groups, each with the JSON field that lists their ports."""
+"""Maps each Google Cloud network endpoint group (NEG) annotation to the JSON field that lists the ports."""
 
 Found: TypeAlias = Mapping[str, Sequence[dict[str, Any]] | PlatformError]
 
 
 class EndpointUsers(Value):
-    """The reasons why proxy pods would cut off clients or break their sessions, and any warnings."""
+    """The result of checking for clients that connect to pods directly. Any entry in ``refusals`` blocks the fault."""
 
     refusals: tuple[str, ...]
     warnings: tuple[str, ...]
@@ -93,7 +93,7 @@ def find_endpoint_users(port: KubernetesServicePort, service: Json) -> EndpointU
     routes = [route for name, kind in GATEWAYS.items() for route in routes_to(service, kind, readable(found, name))]
     bindings = [route for name, kind in BINDINGS.items() for route in routes_to(service, kind, readable(found, name))]
     policies = [(kind, readable(found, name)) for name, kind in POLICIES.items()]
-    unknown = unreadable(found, BINDINGS, namespace, "whether a load balancer targets its pods directly")
+    unknown = unreadable(found, BINDINGS, namespace, "whether a load balancer targets the Service's pods directly")
     is_likely = _has_aws_balancer(service, routes)
     registered = (f"{binding} registers its pods: {REASON}" for binding in bindings if _is_for_pods(binding))
     balancers = (*registered, *_balanced_routes(routes))
@@ -108,7 +108,7 @@ def find_endpoint_users(port: KubernetesServicePort, service: Json) -> EndpointU
         warnings=(
             *default_cookies(routes),
             *(() if is_likely else unknown),
-            *unreadable(found, (*GATEWAYS, *POLICIES), namespace, "whether a gateway keeps each client on one pod"),
+            *unreadable(found, (*GATEWAYS, *POLICIES), namespace, "whether a gateway uses sticky sessions"),
         ),
     )
 
@@ -128,10 +128,10 @@ def unreadable(found: Found, resources: Iterable[str], namespace: str, question:
     denied = [resource for resource, error in errors.items() if isinstance(error, Forbidden)]
     reasons = dict.fromkeys(str(error) for resource, error in errors.items() if resource not in denied)
     if denied:
-        place = f"in namespace {namespace}" if namespace else "in the whole cluster"
-        advice = f"`{simian('rbac')}` prints the permissions"
-        reasons[f"this account may not list {', '.join(denied)} {place}; {advice}"] = None
-    return [f"it is unknown {question}: {'; '.join(reasons)}"] if reasons else []
+        place = f"in namespace {namespace}" if namespace else "at the cluster scope"
+        advice = f"`{simian('rbac')}` prints the required permissions"
+        reasons[f"this account is not allowed to list {', '.join(denied)} {place}; {advice}"] = None
+    return [f"cannot determine {question}: {'; '.join(reasons)}"] if reasons else []
 
 
 def network_endpoint_groups(annotations: Mapping[str, str]) -> Iterator[str]:

@@ -58,8 +58,8 @@ They block clients that repeatedly connect without logging in, and other pods ma
 
 PROBE = Param(
     str,
-    "protocol used to measure the delay on the first port, if it is non-standard; use `greeting` if the server sends "
-    "data first",
+    "protocol used to measure the delay on the first port; needed for non-standard ports. Use `greeting` if the "
+    "server sends data first",
     choices=tuple(_PROTOCOLS),
 )
 
@@ -77,8 +77,8 @@ def find_greeting(host: str, ports: Sequence[int], protocol: str | None = None) 
 def why_no_greeting(ports: Sequence[int]) -> str:
     """Explain why none of these ports can be probed, for use when ``find_greeting`` returns None."""
     if blocking := [_BLOCK_CLIENTS[port] for port in ports if port in _BLOCK_CLIENTS]:
-        return f"{blocking[0]} may block clients that do not log in"
-    return f"the protocol of port {ports[0]} is unknown; set `probe`"
+        return f"the probe is skipped, because {blocking[0]} may block clients that connect without logging in"
+    return f"the protocol of port {ports[0]} is unknown; specify it in the `probe` parameter"
 
 
 # Tenants write readiness probes, so a probe whose path or Host header is not plain ASCII is ignored.
@@ -94,7 +94,7 @@ def probe_path(fault: Fault) -> str:
     """
     path = str(fault.params.get("probe") or "")
     if path and not _PATH.fullmatch(path):
-        raise Refused(f"{fault.kind}: probe is {path!r}; use the path of an HTTP request, such as /healthz")
+        raise Refused(f"{fault.kind}: `probe` must be an HTTP path such as /healthz, got {path!r}")
     return path
 
 

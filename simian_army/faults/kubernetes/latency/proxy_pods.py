@@ -56,7 +56,7 @@ READY_WITHIN = 60.0
 """Seconds that both pods have to become ready."""
 
 LAST_MEASUREMENT = 10.0
-"""Seconds after a fault ends during which the final measurement may still arrive."""
+"""Seconds to wait for the final latency measurement after a fault ends."""
 
 REVERT_SECONDS = 5.0
 """Seconds from the start of a revert until all connections are fast again.
@@ -112,7 +112,7 @@ class ProxyPods(Value):
         """
         if (hold := self.fault.hold.total_seconds()) <= REVERT_SECONDS + _LAST_SECONDS:
             problem = "which is too short for the proxy pods to start and for the fault to be reverted"
-            raise Refused(f"{self.fault.target}: hold is {hold:g} s, {problem}; set hold to 30s or more")
+            raise Refused(f"{self.fault.target}: `hold` is {hold:g} s, {problem}; set `hold` to at least 30s")
         metadata = {**self._place(created_object_name(self.fault)), "annotations": {}}
         spec = SidecarSpec((ProxiedPort("any", 1024, ""),), (), until=self.port.clock.now(), seconds=0)
         manifest = self._deployment(metadata, ProxyPodPlan(spec, {}))
@@ -134,7 +134,7 @@ class ProxyPods(Value):
         left = (end - self.port.clock.now()).total_seconds() - _LAST_SECONDS
         self._wait_until_ready(str(metadata["name"]), max(0, min(READY_WITHIN, left)))
         if self.port.clock.now() >= end:
-            raise Refused(f"{self.fault.target}: its proxy pods became ready only after the fault's deadline")
+            raise Refused(f"{self.fault.target}: the fault's deadline passed before the proxy pods were ready")
 
     def confirm(self) -> None:
         """Send a heartbeat to the pods, which end the fault if the heartbeats stop.
@@ -187,7 +187,7 @@ class ProxyPods(Value):
         while True:
             if not self.port.may_go_on():
                 reason = "the fleet was halted, a blackout began, or the agent was stopping"
-                raise Refused(f"{self.fault.target}: while its proxy pods were starting, {reason}")
+                raise Refused(f"{self.fault.target}: proxy pod startup was cancelled because {reason}")
             pods = [pod for pod in self._pods() if str(pod["metadata"]["name"]).startswith(f"{name}-")]
             if sum(map(is_ready, pods)) >= COUNT:
                 return
@@ -287,7 +287,7 @@ def expect_room(port: KubernetesNearPort, namespace: str, spec: Json, count: int
     ]
     if problems:
         advice = "raise the quota or free up resources"
-        raise Refused(f"{namespace} has no room for {count} proxy pods: {'; '.join(problems)}; {advice}")
+        raise Refused(f"{namespace} has insufficient quota for {count} proxy pods: {'; '.join(problems)}; {advice}")
 
 
 def _problems(quota: Json, needed: dict[str, Decimal]) -> Iterator[str]:

@@ -11,17 +11,17 @@ from simian_army.faults.kubernetes.latency.probes import why_no_greeting
 from simian_army.faults.kubernetes.latency.proxy_pods import Reports
 from simian_army.sidecar.messages import Measurement, SidecarSpec
 
-NO_READINESS_PROBE = "its pods have no HTTP readiness probe; set `probe: /PATH`"
+NO_READINESS_PROBE = "the Service's pods have no HTTP readiness probe; set the `probe` parameter to an HTTP path"
 NO_CLIENT = "no client has connected yet; clients are affected once their DNS caches expire"
 
 _WORDS: Mapping[str, Callable[[Mapping[str, Any]], str]] = {
     "latency": lambda of: f"{of['latency']} ms" + (f" ± {of['jitter']}" if of.get("jitter") else ""),
     "bandwidth": lambda of: f"at most {of['rate']} KB/s",
-    "timeout": lambda of: f"no data, and a disconnect after {of['timeout']} ms" if of["timeout"] else "no data",
-    "reset_peer": lambda of: f"a reset after {of['timeout']} ms",
-    "slow_close": lambda of: f"a close delayed by {of['delay']} ms",
+    "timeout": lambda of: f"a connection timeout after {of['timeout']} ms" if of["timeout"] else "a connection stall",
+    "reset_peer": lambda of: f"a connection reset after {of['timeout']} ms",
+    "slow_close": lambda of: f"a {of['delay']} ms delay in closing connections",
     "slicer": lambda of: f"packets of {of['average_size']} bytes",
-    "limit_data": lambda of: f"a close after {of['bytes']} bytes",
+    "limit_data": lambda of: f"a disconnect after {of['bytes']} bytes",
 }
 """The description of the requested effect, by toxic type."""
 
@@ -35,11 +35,11 @@ _SAME_TIME = timedelta(seconds=30)
 def describe_effect(reports: Reports, now: datetime) -> Evidence:
     """Return whether the proxy pods have the requested effect."""
     if not reports.ready:
-        return Evidence(holds=False, detail="none of its proxy pods is ready")
+        return Evidence(holds=False, detail="none of the proxy pods is ready")
     ended = [status.why for status in reports.statuses if status.state not in ("starting", "slow")]
     if ended:
         is_due = reports.spec is not None and now >= reports.spec.until - _SAME_TIME
-        return Evidence(holds=False, detail=f"its proxy pods have ended the fault: {ended[0]}", under_way=is_due)
+        return Evidence(holds=False, detail=f"the proxy pods have ended the fault: {ended[0]}", under_way=is_due)
     evidence = _describe_measured(reports)
     if reports.spec and reports.spec.outside and reports.statuses and not _total(reports):
         return Evidence(holds=False, detail=f"{evidence.detail}; {NO_CLIENT}", under_way=True)
@@ -52,7 +52,7 @@ def describe_end(reports: Reports) -> str:
     if reports.spec and during and not why:
         why = why_hidden(reports.spec, _most(reports, "before") or Measurement(), during)
     elif not why:
-        why = "its proxy pods have not reported yet"
+        why = "the proxy pods have not reported their status yet"
     return _sentence(reports, f"not measured: {why}" if why else f"measured {_times(reports, 'during')}")
 
 
@@ -82,17 +82,17 @@ def _why_unmeasured(reports: Reports) -> str:
     """Return why response times cannot be measured; empty if a measurement exists or is pending."""
     spec = reports.spec
     if spec is None or (reports.problem and not reports.statuses):
-        return reports.problem or "its proxy pods have not reported yet"
+        return reports.problem or "the proxy pods have not reported their status yet"
     if spec.outside is None:
         return "" if spec.request else NO_READINESS_PROBE
     if spec.greeting is None:
         return why_no_greeting([port.listen for port in spec.ports])
     is_silent = reports.statuses and not _most(reports, "before")
-    return "the host does not respond without a login; set `probe` if it uses another protocol" if is_silent else ""
+    return "the host did not respond to the probe; check that `probe` matches its protocol" if is_silent else ""
 
 
 def _asked(reports: Reports) -> Iterator[str]:
-    """Describe the requested effect, such as ``asked 300 ms ± 50 for half of the connections``."""
+    """Describe the requested effect, such as ``requested 300 ms ± 50 for half of the connections``."""
     toxics = reports.spec.toxics if reports.spec else ()
     words = dict.fromkeys(_WORDS[toxic["type"]](toxic["attributes"]) for toxic in toxics if toxic["type"] in _WORDS)
     if not words:
@@ -100,8 +100,8 @@ def _asked(reports: Reports) -> Iterator[str]:
     streams = {toxic["stream"] for toxic in toxics}
     directions = " in each direction" if len(streams) > 1 else ""
     share = toxics[0]["toxicity"]
-    connections = {1: "", 0.5: " for half of the connections"}.get(share, f" for {share:.3g} of the connections")
-    yield f"asked {', '.join(words)}{directions}{connections}"
+    connections = {1: "", 0.5: " for half of the connections"}.get(share, f" for {share * 100:.3g}% of connections")
+    yield f"requested {', '.join(words)}{directions}{connections}"
 
 
 def _times(reports: Reports, now: str) -> str:
@@ -136,8 +136,8 @@ def _connections(reports: Reports) -> str:
     if during:
         answered = sum(measurement.requests - measurement.failed for measurement in during)
         proxied = sum(measurement.proxied or 0 for measurement in during)
-        connections = f"{proxied} of {answered} probe requests, and {connections} in total,"
-    return f"{connections} went through its proxy pods; connections opened before the fault bypassed them"
+        connections = f"{connections} (including {proxied} of {answered} probe requests)"
+    return f"{connections} went through the proxy pods; connections opened before the fault bypassed them"
 
 
 def _total(reports: Reports) -> int:
@@ -157,15 +157,15 @@ _MAY_FAIL = ("timeout", "reset_peer", "limit_data", "bandwidth")
 """The types of toxics that can make requests fail."""
 
 _HIDDEN: Mapping[str, str] = {
-    "bandwidth": "its probe transfers too little data",
-    "slicer": "its probe transfers too little data",
-    "slow_close": "its probe does not wait for a connection to close",
-    "limit_data": "its probe transfers too little data",
+    "bandwidth": "the probe transfers too little data to show the effect",
+    "slicer": "the probe transfers too little data to show the effect",
+    "slow_close": "the probe does not wait for the connection to close",
+    "limit_data": "the probe transfers too little data to show the effect",
 }
-"""Why successful requests cannot show whether a toxic works, by toxic type."""
+"""Maps each toxic type whose effect a successful probe request cannot detect to an explanation for the user."""
 
 _SURE = 15
-"""The number of affected requests that must be expected before a toxic is judged to have no effect.
+"""The minimum sample size (requests times toxicity) for concluding that a toxic has no effect.
 
 At this number, a working toxic is missed by chance once in 200,000 times for a delay, and once in 1,000 for jitter.
 """

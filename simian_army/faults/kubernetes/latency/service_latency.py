@@ -80,7 +80,7 @@ class ServiceLatency(ProxyFault):
         expect_suitable(self.port, fault, service)
         selector = value_at(service, _SELECTOR)
         if selector_to_query({"matchLabels": selector}) != fault.target.facts.get("selects"):
-            raise Refused(f"{fault.target}: its selector has changed since it was checked")
+            raise Refused(f"{fault.target}: spec.selector has changed since it was checked")
         return {"selector": selector, "owners": owners_to_undo(service, _SELECTOR), **self.try_create(fault, selector)}
 
     def warnings(self, fault: Fault) -> Iterator[str]:
@@ -93,9 +93,9 @@ class ServiceLatency(ProxyFault):
         yield from monitor_warnings(self.port, service)
         service_type = value_at(service, ("spec", "type"))
         if service_type in ("NodePort", "LoadBalancer"):
-            yield f"its pods will see proxy pod addresses instead of client addresses (spec.type is {service_type})"
+            yield f"the Service's pods will see proxy pod IPs instead of client IPs (spec.type is {service_type})"
         if find_request(service, self._ready_pods(fault, service), probe_path(fault)) is None:
-            yield "nothing will be measured: its pods have no HTTP readiness probe; set a path in `probe`"
+            yield "latency will not be measured: the pods have no HTTP readiness probe; set `probe` to an HTTP path"
 
     def helper_spec(self, service: Json, proxies: Json) -> dict[str, Any]:
         del proxies  # the helper selects the target's pods, so that the proxy pods can connect to them

@@ -52,7 +52,7 @@ def proxied_ports(service: Json, named: Mapping[str, int], address: str) -> tupl
         target = target_port(port)
         listen = named.get(target) if isinstance(target, str) else target
         if listen is None:
-            raise Refused(f"service {service['metadata']['name']}: its pods no longer have port {target}")
+            raise Refused(f"service {service['metadata']['name']}: the pods no longer have a port named {target}")
         found.setdefault(listen, ProxiedPort(f"port-{port['port']}", listen, f"{host}:{port['port']}"))
     return tuple(found.values())
 

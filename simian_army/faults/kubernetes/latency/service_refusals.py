@@ -42,20 +42,20 @@ def expect_suitable(port: KubernetesServicePort, fault: Fault, service: Json) ->
 
 
 OTHER = "choose another Service"
-_LOCAL = "nodes without a proxy pod would drop its traffic; set this field to Cluster"
-_ZONES = "its traffic would leave the zone, which takes longer and may cost money; remove this setting"
-_ROLLOUT = f"Argo Rollouts changes its selector; {OTHER} that no Rollout refers to"
+_LOCAL = "nodes without a proxy pod would drop the Service's traffic; set this field to Cluster"
+_ZONES = "proxied traffic would cross zones, which adds latency and may incur charges; remove this setting"
+_ROLLOUT = f"Argo Rollouts manages this Service's selector; {OTHER} that no Rollout refers to"
 
 UNFIT_SPEC: Mapping[str, tuple[object, str]] = {
-    "type": ("ExternalName", "it routes to an external host; use dependency-latency"),
-    "clusterIP": ("None", f"it is headless, so clients connect to its pods directly; {OTHER}"),
-    "sessionAffinity": ("ClientIP", "its pods would see proxy pods as their only clients; set this field to None"),
+    "type": ("ExternalName", "the Service routes to an external host; use dependency-latency"),
+    "clusterIP": ("None", f"the Service is headless, so clients connect to its pods directly; {OTHER}"),
+    "sessionAffinity": ("ClientIP", "proxy pods would hide client IPs and break affinity; set this field to None"),
     "externalTrafficPolicy": ("Local", _LOCAL),
     "internalTrafficPolicy": ("Local", _LOCAL),
     "trafficDistribution": (..., _ZONES),
-    "publishNotReadyAddresses": (True, "proxy pods would get traffic before they are ready; set this field to false"),
+    "publishNotReadyAddresses": (True, "unready proxy pods would receive traffic; set this field to false"),
 }
-"""Service spec fields that are incompatible with proxy pods, each with the value (``...`` for any) and the reason."""
+"""Service settings that are incompatible with proxy pods, as ``field: (value, reason)``. ``...`` matches any value."""
 
 UNFIT_ANNOTATIONS: Mapping[str, tuple[object, str]] = {
     "service.kubernetes.io/topology-mode": ("auto", _ZONES),
@@ -64,7 +64,7 @@ UNFIT_ANNOTATIONS: Mapping[str, tuple[object, str]] = {
     **{name: (value, endpoint_users.REASON) for name, value in endpoint_users.BALANCED.items()},
     **{name: (value, sticky_sessions.REASON) for name, value in sticky_sessions.AFFINITY.items()},
 }
-"""Service annotations that are incompatible with proxy pods, each with its value in lower case and the reason."""
+"""Service annotations that are incompatible with proxy pods, as ``annotation: (lower-case value, reason)``."""
 
 MESHES: Mapping[str, str] = {
     "istio-proxy": "use route-fault",
@@ -72,7 +72,7 @@ MESHES: Mapping[str, str] = {
     "kuma-sidecar": "use Kuma's MeshFaultInjection",
     "consul-dataplane": OTHER,
 }
-"""The containers that service meshes inject into pods, each with a suggested alternative."""
+"""Maps the name of each service mesh's sidecar container to the advice shown when the fault is refused."""
 
 BALANCER_GATES = (
     "target-health.",
@@ -93,10 +93,10 @@ def _service_reasons(service: Json) -> Iterator[str]:
     yield from _field_reasons(service)
     for entry in items_at(service, ("spec", "ports")):
         if entry.get("protocol", "TCP") != "TCP":
-            yield f"port {entry['port']} is {entry['protocol']}, and proxy pods carry only TCP; {OTHER}"
+            yield f"port {entry['port']} is {entry['protocol']}, but proxy pods support only TCP; {OTHER}"
     for owner in items_at(metadata, ("ownerReferences",)):
         if str(owner.get("apiVersion")).startswith("flagger.app/"):
-            yield f"Flagger changes its selector for {owner.get('kind')} {owner.get('name')}; {OTHER}"
+            yield f"Flagger ({owner.get('kind')} {owner.get('name')}) manages this Service's selector; {OTHER}"
 
 
 def _field_reasons(service: Json) -> Iterator[str]:
@@ -106,13 +106,13 @@ def _field_reasons(service: Json) -> Iterator[str]:
             yield f"spec.{name} is {spec[name]}: {reason}"
     for name, (unfit, reason) in UNFIT_ANNOTATIONS.items():
         if annotations.get(name) and unfit in (annotations[name].lower(), ...):
-            yield f"its annotation {name} is {maybe_quoted(annotations[name])}: {reason}"
+            yield f"the annotation {name} is {maybe_quoted(annotations[name])}: {reason}"
     for name in endpoint_users.network_endpoint_groups(annotations):
-        yield f"its annotation {name} indicates a network endpoint group: {endpoint_users.REASON}"
+        yield f"the annotation {name} indicates a network endpoint group: {endpoint_users.REASON}"
     if "rollouts-pod-template-hash" in (spec.get("selector") or {}):
         yield f"spec.selector has rollouts-pod-template-hash: {_ROLLOUT}"
     if not spec.get("selector") and spec.get("type") != "ExternalName":
-        yield f"spec.selector is not set, so its pods are unknown; {OTHER}"
+        yield f"spec.selector is not set, so the Service's pods cannot be identified; {OTHER}"
 
 
 def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str]:
@@ -126,7 +126,7 @@ def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str
     pods = [pod for pod in port.list_namespace("pod", namespace, query) if not is_terminating(pod)]
     ready = [pod for pod in pods if is_ready(pod)]
     if not ready:
-        yield f"none of its {len(pods)} pods ({query}) is ready; wait for a pod to become ready"
+        yield f"none of the Service's {len(pods)} pods ({query}) is ready; wait for a pod to become ready"
         return
     problems = {problem: pod["metadata"]["name"] for pod in reversed(ready) for problem in _pod_problems(pod)}
     yield from (f"pod {first} {problem}" for problem, first in problems.items())
@@ -154,8 +154,8 @@ def _port_reasons(service: Json, pods: Sequence[Json], policies: Sequence[Json])
         target = target_port(entry)
         numbers = port_numbers(target, pods) if isinstance(target, str) else [target]
         if len(numbers) != 1:
-            found = f"is {' and '.join(map(str, numbers))}" if numbers else "does not exist"
-            yield f"port {entry['port']} targets {target}, which {found} in its pods; use the same number in all pods"
+            found = f"resolves to {' and '.join(map(str, numbers))}" if numbers else "is not defined"
+            yield f"port {entry['port']} has targetPort {target}, which {found}; give it the same number in all pods"
         elif numbers[0] == API_PORT:
             yield f"port {entry['port']} targets port {API_PORT}, which toxiproxy uses in the proxy pods; {OTHER}"
         for labels in different.values() if len(numbers) == 1 and policies else ():
