@@ -47,7 +47,7 @@ class WorkloadTest(Struct):
 
         Raises:
             UsageError: the workload is unknown, or the agent has a different configuration or does not respond.
-            Refused: another command leads the fleet.
+            Refused: another command holds the leader lease.
             AgentGone: the agent stopped during the tests.
         """
         dry_run = self.dry_run or self.context.loaded.settings.dry_run

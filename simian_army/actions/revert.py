@@ -59,7 +59,7 @@ def agent_runs(context: Context) -> bool:
 
 
 def revert_faults(context: Context, run: str, reason: str, *, by_agent: bool) -> Reverted:
-    """Revert the faults through the agent, or in this process if there is none, and wait for completion.
+    """Revert the faults through the agent, or in this process if no agent is running, and wait for completion.
 
     Raises:
         UsageError: the run has no active fault.
@@ -102,7 +102,7 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
 
 def also_reverted(event: AuditEvent) -> str:
     """Return a message that explains why another run's fault was also reverted."""
-    return f"also reverted: {target_name(event)} (run {event.run}), because no process was managing it"
+    return f"also reverted: {target_name(event)} (run {event.run}), because no process was managing that fault"
 
 
 def _ask_agent(context: Context, run: str, reason: str) -> Reverted:
@@ -165,8 +165,9 @@ def _has_events(context: Context, run: str, start: int) -> bool:
 class LeftWithoutLedger(Value):
     """The result of a revert without the ledger.
 
-    ``left`` lists the faults that were not reverted, ``doubts`` describes read failures and old marks that need an
-    operator's decision, and ``unwritten`` lists the errors that occurred while recording the reverts.
+    - ``left``: the faults that were not reverted.
+    - ``doubts``: read failures, and old fault marks that an operator needs to review.
+    - ``unwritten``: the errors that occurred while recording the reverts.
     """
 
     left: Sequence[RevertedFault]
@@ -177,7 +178,7 @@ class LeftWithoutLedger(Value):
 def revert_without_ledger(
     loaded: LoadedConfig, run: str, why: str, on_reverted: Callable[[RevertedFault], None]
 ) -> LeftWithoutLedger:
-    """Revert the faults found through marks on targets and the watchdog's records.
+    """Find active faults from the watchdog's records and the fault marks on targets, and revert them.
 
     Raises:
         UsageError: none of the faults that were found belongs to the run.
@@ -187,7 +188,7 @@ def revert_without_ledger(
         if not found.orphans and (problem := context.ledgerless_revert.wrong_cluster()):
             return LeftWithoutLedger([], [*found.doubts, problem], [])
         if run and not found.orphans and not found.doubts:
-            raise NothingHeld(f"found no mark or watchdog record for run {run}")
+            raise NothingHeld(f"no fault mark or watchdog record was found for run {run}")
         unwritten: set[str] = set()
 
         def reverted(fault: RevertedFault) -> None:

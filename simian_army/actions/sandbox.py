@@ -22,7 +22,10 @@ from simian_army.embedded.kube.objects import uid_of
 from simian_army.embedded.kube.resources import NAMESPACE
 
 CONTEXT = "simian-sandbox"
-"""The sandbox's kubeconfig context. Only its own kubeconfig defines it, so commands cannot reach a real cluster."""
+"""The sandbox's kubeconfig context.
+
+The context exists only in the sandbox's kubeconfig, so commands that use it cannot reach a real cluster.
+"""
 
 CONFIG = Template("""\
 # The configuration of this sandbox. The agent reloads it within seconds of a change.
@@ -71,12 +74,12 @@ steady_state:
   - {http: "$shop/", status: 200, within: 500ms}
   - {workload: shop/web, ready: 3}
 steps:
-  - name: The shop answers 150 ms later
+  - name: The shop's responses are delayed by 150 ms
     monkey: slow
     target: shop-web
     hold: 20s
     pause: ask
-  - name: A pod of the shop is evicted
+  - name: One of the shop's pods is evicted
     monkey: pods
     target: shop/web
     pause: 5s

@@ -28,7 +28,7 @@ def still_open(fault: Fault, run: str, reason: str) -> str:
     force = simian("revert {} --force --reason TEXT", run)
     return (
         f"{fault.kind} on {fault.target} (run {run}) is still active: {reason}. "
-        f"If the fault's cluster, account or server was deleted, close it with `{force}`"
+        f"If the target's cluster, account or server was deleted, close the fault with `{force}`"
     )
 
 

@@ -1,7 +1,7 @@
 """Run monkeys with ``schedule: {after: rollout}`` once a workload has settled on a new revision.
 
-A revision is new if the rollout created it, or if its previous rollout was rolled back before the monkey could run. Any
-other return to an earlier revision does not count, and neither does a revision created by one of our faults.
+Returning to an earlier revision triggers a run only if that revision was rolled back before the monkey could test it.
+A revision created by an injected fault never triggers a run.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from simian_army.agent.agent import Agent
 
 MAX_AGE = 5.0
-"""Seconds for which the immune system's last list of revisions is reused, instead of listing all workloads again."""
+"""The maximum age, in seconds, of the cached list of revisions, which is shared with rollout monitoring."""
 
 CONTROLLER_DELAY = timedelta(minutes=1)
-"""A new revision is attributed to our own fault if a fault on the workload began or ended within this time."""
+"""A revision that appears this soon after a fault begins or ends is assumed to have been caused by that fault."""
 
 LONGEST_ROLLOUT = timedelta(hours=1)
 """How far back a new leader looks for a fault that may have caused a rollout that is already in progress."""
@@ -97,7 +97,7 @@ class AfterRollouts(Struct):
         changed = {uid for uid, number in numbers.items() if self._numbers.get(uid) != number}
         changed = changed and changed - self._had_faults(CONTROLLER_DELAY)
         for awaited in [awaited for awaited in self._awaited.values() if awaited.workload.id in changed]:
-            self._give_up(awaited, "another rollout started first")
+            self._give_up(awaited, "another rollout started before the monkey could run")
         for uid in changed:
             self._rests_since.pop(uid, None)
         self._rolling |= changed
@@ -152,6 +152,6 @@ class AfterRollouts(Struct):
             self.agent.failed(run.entry, run.at, error)
 
     def _give_up(self, awaited: AwaitedRun, reason: str) -> None:
-        text = f"no run after the rollout of {awaited.workload}: {reason}"
+        text = f"the post-rollout run for {awaited.workload} was cancelled: {reason}"
         self.agent.skip(awaited.run.entry, awaited.run.at, text, Code.ROLLOUT_GIVEN_UP)
         del self._awaited[awaited.run.id]

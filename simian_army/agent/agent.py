@@ -186,7 +186,7 @@ class Agent(Struct):
             while not clock.wait(self.stopping, POLL_INTERVAL) and lease.seconds_left() > 0:
                 requests.run_once()
         if not self.stopping.is_set():
-            info("lost the lease", why=lease.error or "another agent holds the lease, or it was not renewed in time")
+            info("lost the lease", why=lease.error or "the lease was taken by another agent or not renewed in time")
 
     def _periodic_tasks(self) -> list[PeriodicTask]:
         clock = self.context.clock
@@ -297,7 +297,7 @@ class Agent(Struct):
         if data.has_step:
             return self.entry_for_step(data.step or {})
         if request.entry not in self.entries:
-            hint = suggest(request.entry, self.entries) or f"it has {', '.join(self.entries)}"
+            hint = suggest(request.entry, self.entries) or f"available monkeys: {', '.join(self.entries)}"
             raise UsageError(f"the agent's configuration has no monkey {request.entry!r}; {hint}")
         return for_one_fault(self.entries[request.entry], data.fault, self.context.kinds)
 

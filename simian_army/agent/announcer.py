@@ -45,16 +45,16 @@ from simian_army.results.denials import denials_text, nothing_selected_text
 from simian_army.results.record import RunRecord
 
 AHEAD = timedelta(seconds=10)
-"""How much earlier than configured an announcement begins, because notifications take time."""
+"""Extra lead time for each announcement, to allow for the time that sending notifications takes."""
 
 MAX_DELAY = timedelta(minutes=1)
 """How late an announcement may be sent, such as after a change of leader. Capped at half of ``announce``."""
 
 COUNTED = timedelta(hours=1)
-"""A run's forecast simulates the other runs within this time before it. This bounds the work for frequent schedules."""
+"""How far before a run its forecast starts simulating other runs. The limit keeps frequent schedules cheap."""
 
 BEGUN = frozenset({Phase.SKIPPED, Phase.FIRED})
-"""The event phases that show that a run was skipped or has started, so it needs no announcement."""
+"""A run with an event in one of these phases has already started or been skipped, so it needs no announcement."""
 
 NAMED = 3
 """The maximum number of workloads that a message lists."""
@@ -114,7 +114,9 @@ class Announcer(Struct):
         if announced_for(ledger, run) or any(event.phase in BEGUN for event in ledger.query(run=run.id)):
             return True
         if at - now < length - min(MAX_DELAY, length / 2):
-            reason = self._problems.pop((name, at), f"no agent was the leader {span(length)} before the run")
+            reason = self._problems.pop(
+                (name, at), f"there was no leader when the notification was due, {span(length)} before the run"
+            )
             self._drop(run, f"the targets' owners could not be notified in time: {reason}")
             return True
         try:
@@ -148,7 +150,7 @@ class Announcer(Struct):
         for forecast in Simulation.of(context, announcing, now).fires(coming):
             if (forecast.entry, forecast.at) == (name, at):
                 return forecast
-        raise PlatformError("this run cannot be forecast, because too many runs are scheduled before it")
+        raise PlatformError("cannot predict this run's targets: too many other runs are scheduled before it")
 
     def _tell(self, run: Run, faults: Iterable[Fault]) -> Sequence[str]:
         """Send one notification to each owner affected by these faults. Return any delivery errors."""

@@ -22,9 +22,9 @@ COMMAND_TIMEOUT = timedelta(seconds=10)
 """How long a command waits for an agent to accept its request."""
 
 LOOK_EVERY, MISSED = 5.0, 30.0
-"""Seconds between checks that an agent is running, and seconds without one before a waiting command gives up.
+"""A waiting command checks for a running agent every ``LOOK_EVERY`` seconds.
 
-A restarted or replacement agent takes over within that time.
+The command gives up after ``MISSED`` seconds without an agent, which is long enough for a restart or a failover.
 """
 
 
@@ -105,5 +105,6 @@ def no_answer(seconds: float) -> UsageError:
     """Return the error for an agent that does not respond."""
     return UsageError(
         f"the agent did not respond within {seconds:.0f} s. `{simian('status')}` shows whether it is running. "
-        f"If it is, the agent and this command use different ledgers: see {manual_page('guides/cluster.md#leader')}"
+        "If the agent is running, it uses a different ledger from this command: "
+        f"see {manual_page('guides/cluster.md#leader')}"
     )

@@ -40,17 +40,17 @@ class ComparedSettings(Value):
         asked = RequestData.of(request).settings
         if asked is None and request.config != config:  # earlier versions send only the file's digest
             raise UsageError(
-                "the command was sent by an earlier version of simian, so the agent cannot verify that the command's "
-                f"configuration matches {self.file}: use the same version as the agent"
+                "the simian CLI is older than the agent, so the agent cannot verify that your configuration "
+                f"matches {self.file}: upgrade the CLI to the agent's version"
             )
         if different := self.different(asked) if asked is not None else []:
             raise other_settings(f"the agent is using {self.file}", different)
 
 
-def other_settings(agent: str, different: Sequence[str], advice: str = "use that file") -> UsageError:
+def other_settings(agent: str, different: Sequence[str], advice: str = "use the agent's file") -> UsageError:
     """Return the error for a run that is refused because the command's settings differ from the agent's.
 
     ``agent`` is a phrase that names the agent's configuration file.
     """
-    why = f"This file differs in {join_first(different, 4)}, so nothing was started"
-    return UsageError(f"{agent}. {why}: {advice}, or add --dry-run to preview the run with this file")
+    why = f"Your file has different settings for {join_first(different, 4)}, so nothing was started"
+    return UsageError(f"{agent}. {why}: {advice}, or add --dry-run to preview the run with your file")

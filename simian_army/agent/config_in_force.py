@@ -29,7 +29,7 @@ TAKEOVER = timedelta(seconds=10)
 
 
 RECENT = timedelta(seconds=30)
-"""For forecasts, an agent counts as running if it renewed its lease within this time."""
+"""``other_configuration`` assumes that an agent is running if the agent renewed its lease within this time."""
 
 
 class FleetAccess(Value):
@@ -76,7 +76,7 @@ class ConfigInForce(Value):
     - ``dry_run``: the agent injects nothing.
     - ``by_command``: the leader is a standalone command, not an agent.
     - ``is_this_file``: all values in the two configurations are the same.
-    - ``different``: the keys that differ, among those that affect which faults are injected.
+    - ``different``: the keys whose values differ. Only keys that affect fault injection are compared.
     - ``refused``: why the agent rejected a newer version of its file; empty if it uses the latest version.
     - ``decided``: when the agent last loaded or rejected a version.
     """
@@ -99,14 +99,14 @@ class ConfigInForce(Value):
         since = f"since {self.since.astimezone(zone):%Y-%m-%d %H:%M %Z}"
         if self.refused:
             return (
-                f"the agent rejected a newer {self.file}, and still uses the version that has been active {since}. "
+                f"the agent rejected a change to {self.file} and is still using the previous version (active {since}). "
                 f"The error was: {self.refused}"
             )
         if self.is_this_file:
-            return f"this file has been active {since}"
+            return f"the agent has been using this file {since}"
         if self.different:
-            return f"the agent has been using {self.file} {since}; this file differs in {join_first(self.different, 4)}"
-        return f"the agent has been using {self.file} {since}; this file has the same fault settings"
+            return f"the agent has been using {self.file} {since}; your file differs in {join_first(self.different, 4)}"
+        return f"the agent has been using {self.file} {since}; your file has the same fault settings"
 
 
 class Leader(Value):
@@ -167,7 +167,7 @@ def config_in_force(fleet: FleetAccess, holder: Mapping[str, Any]) -> ConfigInFo
 
 
 def other_configuration(fleet: FleetAccess) -> str:
-    """Describe the running agent's configuration if it is known to differ from ours, or return an empty string.
+    """Describe how the running agent's configuration differs from this command's; empty if no difference is known.
 
     Unlike ``find_leader``, this function does not wait for the lease to be renewed.
     """
@@ -186,7 +186,7 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
     Raises:
         UsageError: the agent's configuration differs or is unknown.
         Refused: the leader is another command.
-        SimianError: it is unknown whether an agent is running.
+        SimianError: the check for a running agent failed.
     """
     agent = find_leader(fleet)
     if agent is None:
@@ -196,12 +196,12 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
         config = _after_takeover(fleet, agent.holder)
     if config is None:
         raise UsageError(
-            f"{agent.name} leads this fleet, but does not publish its configuration, so it probably runs an earlier "
-            "version. Restart it with this version, or add --dry-run"
+            f"the leader {agent.name} does not report its configuration, probably because it runs an older version "
+            "of simian. Upgrade the agent to this version, or add --dry-run"
         )
     if config.by_command:
         raise Refused(
-            f"a command such as `simian once` ({agent.name}) is injecting faults. "
+            f"another simian command ({agent.name}) is injecting faults. "
             "Try again when it has finished, or add --dry-run"
         )
     if config.different and config.refused and config.file == settings.file:

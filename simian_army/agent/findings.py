@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.policy_reports import PolicyReports
 
 LISTED = 3
-"""The maximum number of new findings, and of resolved ones, that an event lists."""
+"""An event lists at most this many new findings and this many resolved findings."""
 
 LOOK_BACK = (timedelta(days=4), timedelta(days=400))
 """How far back to search the ledger for the previous run: a few days first, then over a year for rare schedules."""

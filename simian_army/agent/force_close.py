@@ -47,7 +47,7 @@ class ForceClose(Value):
         open_faults = [(event, phase) for event, phase in ledger.open_faults() if event.run == run]
         to_close = [(event, phase) for event, phase in open_faults if phase is Phase.STUCK] or open_faults
         if not to_close:
-            hint = f"`{simian('status')}` lists active faults, and `{simian('audit')}` past ones"
+            hint = f"`{simian('status')}` lists active faults, and `{simian('audit')}` lists past faults"
             raise Refused(f"run {run} has no active faults: {hint}")
         details = EndData(is_forced=True, author=author, reason=reason, request=request)
         closed = ledger.append(*(self._closed(event, phase, details) for event, phase in to_close))
@@ -67,7 +67,7 @@ class ForceClose(Value):
         try:
             fault, _ = fault_of(event)
         except (KeyError, TypeError, ValueError) as error:
-            yield f"the fault's record cannot be read ({error!r}): check {event.target} manually"
+            yield f"the fault's ledger event cannot be parsed ({error!r}): check {event.target} manually"
             return
         kind = self.fault_holder.context.kinds.get(fault.kind)
         platform = self.platforms.get(fault.target.platform)
@@ -101,7 +101,7 @@ def leftovers(kind: FaultKind, platform: Platform, fault: Fault, run: str) -> It
     except SimianError as error:
         yield f"{fault.target} could not be read: {error}"
         return
-    yield f"the effect is {'still' if effect.holds else 'not'} present: {effect.detail}"
+    yield f"the fault's effect is {'still' if effect.holds else 'not'} present: {effect.detail}"
     for path in kind.restores:
         yield _describe_field(path, obj, fault, effect)
     yield _describe_mark(platform, fault, run)
@@ -118,21 +118,25 @@ def _describe_field(path: str, obj: Mapping[str, Any], fault: Fault, effect: Evi
     before = undo[key]
     if now == before or (now is None and before in (False, None)):
         return f"{path} has its original value: {_text(before)}"
-    state = "still as the fault left it" if effect.holds else "neither the original value nor the one the fault set"
-    return f"{path} is {_text(now)}, {state}; the original value was {_text(before)}"
+    state = "the value set by the fault" if effect.holds else "neither the original value nor the one set by the fault"
+    return f"{path} is {_text(now)} ({state}); the original value was {_text(before)}"
 
 
 def _describe_mark(platform: Platform, fault: Fault, run: str) -> str:
     try:
         marks = [mark for target, mark in platform.marked() if target.id == fault.target.id]
     except SimianError as error:
-        return f"the target's mark could not be read: {error}"
+        return f"the target's fault mark could not be read: {error}"
     if not marks:
-        return "the target has no mark from this fleet"
+        return "the target has no fault mark from this fleet"
     mark = marks[0]
     if mark is None:
-        return "the target has a mark that this fleet did not sign, or that cannot be read"
-    return "the target still has our mark" if mark.run == run else f"the target has another run's mark ({mark.run})"
+        return "the target's fault mark is malformed or is not signed with the configured key"
+    return (
+        "the target still has this run's fault mark"
+        if mark.run == run
+        else f"the target has a fault mark from another run ({mark.run})"
+    )
 
 
 def _value_at(obj: Any, path: str) -> Any:

@@ -1,4 +1,4 @@
-"""Read requests to the leader, and handle those that every leader accepts: requests to revert or close faults.
+"""Read the requests that commands send to the leader, and handle requests to revert or force-close faults.
 
 A request is a ledger event written by a command, and the response is an event that refers to the request's row. The
 leader is either an agent or a standalone command such as `simian once`. Only an agent accepts requests for runs.
@@ -190,5 +190,5 @@ def answering_requests(handler: RequestHandler, leader_since: datetime) -> Itera
 
 def _refuse_run(_request: AuditEvent) -> None:
     raise Refused(
-        "another command is the leader and does not accept this request: try again when that command has finished"
+        "the leader lease is held by another simian command, not an agent: try again when that command has finished"
     )

@@ -31,7 +31,7 @@ OPTIONAL = (DAEMONSET, ARGO)
 """The workload kinds that are skipped if they cannot be read."""
 
 NUMBERS = {DEPLOYMENT: "deployment.kubernetes.io/revision", ARGO: "rollout.argoproj.io/revision"}
-"""The kinds that keep their revisions as ReplicaSets, with the annotation that numbers them."""
+"""Maps each workload kind that uses ReplicaSets to the annotation that holds its revision number."""
 
 ARGO_HASH = "rollouts-pod-template-hash"
 """The label that holds the pod template hash, which an Argo Rollout's status uses to refer to its ReplicaSets."""

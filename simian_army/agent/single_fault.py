@@ -24,7 +24,7 @@ def for_one_fault(entry: ConfiguredMonkey, fault: str, kinds: Mapping[str, Fault
         return entry
     faults = entry.monkey.needs.faults
     if fault not in faults:
-        available = f"its faults are: {', '.join(faults)}" if faults else "it is read-only and injects no faults"
+        available = f"available faults: {', '.join(faults)}" if faults else "this monkey is read-only"
         hint = suggest(fault, dict.fromkeys(faults)) or available
         raise UsageError(f"monkey {entry.name} has no fault {fault}; {hint}")
     target_kinds = FaultOptions.of(kinds[fault]).target_kinds

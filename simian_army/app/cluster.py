@@ -94,9 +94,9 @@ def needs_zones(settings: Settings) -> bool:
 
 
 def _needed_annotations(settings: Settings) -> tuple[str, ...]:
-    """Return the annotation keys to read from targets: those that opt-ins and selectors use, and our own keys.
+    """Return the annotation keys to read from targets: Simian Army's own, and those used by opt-ins and selectors.
 
-    Our label keys are included in case a user sets one as an annotation by mistake.
+    Simian Army's label keys are included in case a user sets one as an annotation by mistake.
     """
     selected = [key for monkey in settings.monkeys for key in query_keys(monkey.select.annotations)]
     misspelled = ("optout", "optOut", "opt_out", "spareon", "spareOn", "spare_on")

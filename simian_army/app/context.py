@@ -174,7 +174,7 @@ def open_to_read(loaded: LoadedConfig) -> Iterator[SqlLedger]:
     with SqlLedger.open_earlier(url, fleet_key(loaded), beside(file, "head")) as ledger:
         with ledger.database.read() as connection:
             if not is_up_to_date(connection):
-                raise LedgerError(f"its schema is from an older version; `{simian('status')}` migrates it")
+                raise LedgerError(f"the database schema is out of date; run `{simian('status')}` to migrate it")
         yield ledger
 
 

@@ -47,7 +47,10 @@ TESTABLE_KINDS = ("deployment", "rollout")
 FACTS = (POD_LABELS, REVISION, "replicas")
 
 WITHOUT_MONKEY = ((DEFAULT_USE, DEFAULT_FAULT), (RESILIENCE, TEST_POD))
-"""The opt-ins that count even if no monkey is configured for them, since game days and `simian test` need none."""
+"""The (monkey type, fault) pairs whose opt-in is checked on every Kubernetes workload.
+
+Game days and `simian test` can inject these faults even if no monkey is configured for them.
+"""
 
 NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled"
 
@@ -134,7 +137,7 @@ def _search_cluster(cluster: Kubernetes) -> tuple[list[Target], list[str]]:
 
 
 class _Candidate(Value):
-    """A workload and a representative member. On Kubernetes, the member is a pod built from the pod template."""
+    """A workload and a sample target from it. On Kubernetes, the sample is a pod built from the pod template."""
 
     workload: Target
     member: Target
@@ -253,7 +256,7 @@ class _Table(Value):
             return Cell("denied", f"{verdict.guard}: {explain(verdict)}")
         if denial := self.denials.get((group_label(candidate.workload), entry.name)):
             return Cell("denied", denial.reason, at=denial.at)
-        return Cell("never run", f"monkey {entry.name} only does dry runs" if self.context.is_dry_run(entry) else "")
+        return Cell("never run", f"monkey {entry.name} is in dry-run mode" if self.context.is_dry_run(entry) else "")
 
     def _lasting_denial(self, fault: _ConfiguredFault, target: Target) -> Verdict | None:
         """Return a permanent denial, which results from the configuration or the manifest; None if there is none."""

@@ -94,7 +94,7 @@ class _Leader(Value):
         finally:  # after an error such as a ledger outage, nothing else would notice that its object was deleted
             holder = self.app.fault_holder
             for run in {held.run.id for held in holder.held() if held.run.only_in == namespace}:
-                holder.end(run, "its game day has ended")
+                holder.end(run, "the game day has ended")
 
     def give_up(self, day: str) -> None:
         with suppress(AlreadyLed):  # its leader was only slow, and has ended it

@@ -202,7 +202,7 @@ def _quorum_guard(quorum: Quorum, kinds: FaultKinds) -> QuorumGuard:
 def _load_guard(section: GuardPlugin) -> Guard:
     plugin = installed("guard").get(section.use)
     if plugin is None or plugin.make is None:
-        return MissingGuard(section.use, plugin.error if plugin else "it is not installed")
+        return MissingGuard(section.use, plugin.error if plugin else "the plug-in is not installed")
     try:
         return ThirdPartyGuard(section.use, partial(plugin.make, **section.with_))
     except Exception as error:  # noqa: BLE001 - whatever a plug-in raises, held faults must still be reverted

@@ -104,7 +104,7 @@ def _cluster_sources(loaded: LoadedConfig, port: HaltAnnotations | None) -> list
     own = halt.namespace or own_namespace()
     if own:
         return [ConfigMapSource(port, own, halt.configmap), namespaces]
-    problem = "this pod's namespace is unknown: set halt.namespace, or SIMIAN_NAMESPACE"
+    problem = "this pod's namespace is unknown: set halt.namespace or the SIMIAN_NAMESPACE environment variable"
     where = f"the annotation simian-army/halt on configmap {halt.configmap}"
     return [BrokenSource("configmap", where, problem), namespaces]
 

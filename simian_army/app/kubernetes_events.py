@@ -30,7 +30,7 @@ ReadRun: TypeAlias = Callable[[str], Iterable[AuditEvent]]
 """A function that returns a run's ledger events so far."""
 
 TellRevert: TypeAlias = Callable[[Run, Fault, datetime, Reason | RevertFailure], None]
-"""A callback that receives a fault, its deadline, and why it was reverted or why its revert keeps failing."""
+"""A callback that reports a revert. It receives the run, the fault, its deadline, and the revert's reason or error."""
 
 
 @contextmanager

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class LeasePlace(Value):
-    """Where a lease can be stored (the ledger's URL or a lock file), and the name under which to acquire it."""
+    """The inputs for opening a lease: its possible locations (the ledger's URL or a lock file) and the holder name."""
 
     ledger: str
     lock: Path
@@ -84,5 +84,7 @@ def _connect(loaded: LoadedConfig, namespace: str, cluster: ClusterSettings, clo
 
     if not namespace:
         problem = "the Lease needs a namespace, but this pod's namespace is unknown"
-        raise ConfigError([loaded.mistake("leader.namespace", problem, "set this key or SIMIAN_NAMESPACE")])
+        raise ConfigError(
+            [loaded.mistake("leader.namespace", problem, "set this key or the SIMIAN_NAMESPACE environment variable")]
+        )
     return OwnLease.connect(cluster, clock)

@@ -78,7 +78,7 @@ def _load_monkey(
     needs = needs_of(monkey, section.on)
     for fault in needs.faults:
         if fault not in kinds:
-            reason = pick("fault", fault).error or "it cannot be created, or its platform is not configured"
+            reason = pick("fault", fault).error or "its plug-in failed to load, or its platform is not configured"
             raise PluginError(f"the fault {fault} cannot be used: {reason}")
     selectors, optional = selectors_of(section, fleet)
     return ConfiguredMonkey(
@@ -166,7 +166,7 @@ def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
         if entry is None or entry.pace is None:
             continue
         problem = pacing.find_conflict(section.name, entry.pace)
-        hint = "use a longer mean interval, or a more frequent schedule"
+        hint = "increase the mean interval between faults, or schedule the monkey more often"
         if entry.group_pace(()) is not None:
             problem = "conflicts with `with.labels`, which lets each target set its own frequency"
             hint = "remove `each_group` or `with.labels`"

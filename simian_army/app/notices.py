@@ -87,6 +87,6 @@ def _load_notifier(name: str, arguments: Mapping[str, Any]) -> Notifier:
     if plugin is not None and plugin.make is not None:
         notifier: Notifier = plugin.make(**arguments)
         return notifier
-    error = plugin.error if plugin else "it is not installed"
-    warn("no notifications are sent", notifier=name, why=error)
+    error = plugin.error if plugin else "the plug-in is not installed"
+    warn("cannot load the notifier; its notifications will not be sent", notifier=name, why=error)
     return MissingNotifier(name, error)

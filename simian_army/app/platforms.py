@@ -32,7 +32,10 @@ if TYPE_CHECKING:
     from simian_army.platforms.toxiproxy.platform import Toxiproxy
 
 EMBEDDED_URLS = "SIMIAN_WORLD"
-"""The environment variable that tells a watchdog where its agent's embedded servers are: JSON, name to URL."""
+"""The environment variable that passes the URLs of the agent's embedded (simulated) servers to the watchdog.
+
+The value is a JSON object that maps platform names to URLs.
+"""
 
 
 class ConnectedPlatforms(Value):
@@ -160,12 +163,12 @@ def command_builder(settings: Settings) -> CommandBuilder:
 def describe_unsearched(settings: Settings) -> str:
     """Describe which platforms and namespaces are not searched, to explain why a target was not found."""
     platforms, used = settings.platforms, {monkey.on for monkey in settings.monkeys}
-    reasons = [f"no monkey runs on {name}" for name in platforms.given if name not in used]
+    reasons = [f"no monkey is configured for the {name} platform" for name in platforms.given if name not in used]
     if "kubernetes" in used:
         namespaces = tuple(platforms.kubernetes.namespaces) if platforms.kubernetes else ("*",)
         if namespaces != ("*",):
             reasons.append(
                 f"only these namespaces are searched (platforms.kubernetes.namespaces): {', '.join(namespaces)}"
             )
-        reasons.append("only running pods and their workloads can be found")
+        reasons.append("only running pods and their workloads are searched")
     return "; ".join(reasons)

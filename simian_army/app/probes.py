@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from simian_army.results.measurements import Measure
 
 Sections: TypeAlias = "Callable[[LoadedConfig], Mapping[str, ProbeSection]]"
-"""A function that returns probes by their key in the file, given the configuration with its current secrets."""
+"""A function that extracts the probe sections from a configuration, keyed by path (such as ``safety.probes[0]``)."""
 
 
 CLOUDWATCH_DELAY = 120.0

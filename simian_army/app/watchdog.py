@@ -70,7 +70,9 @@ def record_store(loaded: LoadedConfig, platforms: Mapping[str, Platform]) -> Sec
         return SecretRecordStore(kubernetes.secrets(), namespace, loaded.settings.fleet)
     if in_cluster:
         problem = "the watchdog needs a namespace to store its records in, but this pod's namespace is unknown"
-        raise ConfigError([loaded.mistake("watchdog.namespace", problem, "set this key or SIMIAN_NAMESPACE")])
+        raise ConfigError(
+            [loaded.mistake("watchdog.namespace", problem, "set this key or the SIMIAN_NAMESPACE environment variable")]
+        )
     return FileRecordStore((loaded.file.parent / FOLDER).absolute())
 
 

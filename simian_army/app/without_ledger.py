@@ -127,8 +127,8 @@ def _ledgerless_revert(
 def _secret_backups(kubernetes: Kubernetes) -> list[LeftoverBackups]:
     """Return the finder for Secret backups that faults have left behind, as a one-item list.
 
-    If no configured fault changes Secrets, the list is empty: no backups exist, and we have no permission to list
-    Secrets.
+    If no configured fault changes Secrets, the list is empty, because no backups exist and this process lacks
+    permission to list Secrets.
     """
     settings = kubernetes.settings
     if "secret" not in settings.marked:

@@ -43,7 +43,7 @@ def analyse(
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,
 ) -> int:
-    """Record the cause, fix and owner of a failed run, which unblocks faults and releases for its workload.
+    """Record why a run failed and how to fix it. This unblocks faults and releases for the run's workload.
 
     Until the run is analysed, the workload gets no more faults, and `simian ready` blocks its release. The command asks
     "why?" up to five times, and for each cause asks for a remedy and its owner. `simian report --since` lists the
@@ -52,7 +52,7 @@ def analyse(
     if done and (file or template or not run):
         raise UsageError("--done requires a run ID, and cannot be combined with --file or --template")
     if reason and not done:
-        raise UsageError("--reason records why a remedy is closed, so it requires --done NUMBER")
+        raise UsageError("--reason can only be used with --done NUMBER")
     if template:
         print(written(run, [("", "", "")]), end="")
         return 0
@@ -108,7 +108,7 @@ def _print_remedies(context: Context, run: Run) -> None:
         ("number", "state", "remedy"), ((each.number, remedy_state(each), remedy_text(each)) for each in causes)
     )
     if not all(cause.done for cause in causes):
-        output.remedy(simian("analyse {} --done NUMBER", run.id), "When a remedy is done, close it", 0)
+        output.remedy(simian("analyse {} --done NUMBER", run.id), "To mark a remedy as done", 0)
 
 
 def _find_run(context: Context, run: str, stopped: Sequence[Attempt]) -> Run:
@@ -139,7 +139,7 @@ def _ask(context: Context, run: str) -> list[dict[str, str]]:
     causes: list[list[str]] = []
     try:
         while len(causes) < LEVELS and (
-            why := _answer(f"Why {len(causes) + 1} of at most {LEVELS}", optional=bool(causes))
+            why := _answer(f"Cause {len(causes) + 1} of up to {LEVELS}", optional=bool(causes))
         ):
             causes.append([why])
             for field in ("remedy", "owner"):

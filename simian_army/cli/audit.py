@@ -84,7 +84,7 @@ def audit(
     since: Annotated[
         str,
         typer.Option(
-            "--since", metavar="TIME", help="Show only events since an ISO time, or within a period such as 2h or 1d."
+            "--since", metavar="TIME", help="Show only events newer than a duration (2h, 1d) or an ISO 8601 timestamp."
         ),
     ] = "",
     last: Annotated[
@@ -120,7 +120,7 @@ def verify(
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,
 ) -> int:
-    """Check that no ledger event was changed or removed. Otherwise, print the event's number and exit with code 1.
+    """Check that no ledger event was changed or removed. If one was, print its number and exit with code 1.
 
     A ledger that was rolled back to an older copy looks complete. To detect that, use --hash with a hash that you
     stored elsewhere.
@@ -133,7 +133,7 @@ def verify(
         problems, count = list(context.ledger.verify()), context.ledger.last_seq()
         missing = [text for text in kept if not context.ledger.has_hash(text)]
         problems += [
-            f"no row has the hash {text}: it comes from another ledger, or events were removed" for text in missing
+            f"hash {text} was not found: either it is from another ledger, or events were deleted" for text in missing
         ]
     if as_json:
         output.dump({"events": count, "faults": problems})
@@ -336,7 +336,7 @@ def _answer_text(event: AuditEvent) -> str:
 
 def _measured_text(event: AuditEvent) -> str:
     if why := SteadyStateData.of(event).unmeasured:
-        return f"clients are not measured: {why}"
+        return f"the impact on clients is not measured: {why}"
     found, subject = measurement_of(event.data), SteadyStateData.of(event).subject or "fault"
     return f"{found.probe}: {values_in([found], found.stage)} {found.stage} the {subject}"
 

@@ -50,7 +50,9 @@ def copy(
         about = {"events": head.seq, "hash": head.hash, "open": open_faults, "stopped": stopped}
         output.dump({"copied": not is_there, **about, "faults": problems})
     elif is_there:
-        output.say(f"nothing to do: {new.database.label} has all {head.seq} events of {old.database.label}", "bold")
+        output.say(
+            f"nothing to do: {new.database.label} already has all {head.seq} events from {old.database.label}", "bold"
+        )
     else:
         _print_result(head, open_faults, stopped, problems)
     return 1 if problems else 0
@@ -67,7 +69,7 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         output.say(line, "red")
     if problems:
         found = output.count(len(problems), "problem")
-        output.say(f"{events} copied unchanged, including the {found} found in the old ledger", "bold")
+        output.say(f"{events} copied unchanged; verification found {found} carried over from the old ledger", "bold")
         return
     output.say(f"{events} copied and verified", "bold")
     output.say(

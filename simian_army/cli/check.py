@@ -67,7 +67,7 @@ def _checks(config: Path, *, notify: bool) -> Iterator[Evidence]:
     loaded = read_config(config)
     monkeys = output.count(len(loaded.settings.monkeys), "monkey")
     yield Evidence(holds=True, detail=f"configuration: {config} is valid ({monkeys})")
-    live = "live, faults are real" if loaded.settings.monkeys else "live, but no monkey injects faults"
+    live = "live, faults will be injected" if loaded.settings.monkeys else "live, but no monkey injects faults"
     yield Evidence(holds=True, detail=f"mode: {'dry run, nothing is changed' if loaded.settings.dry_run else live}")
     for file in loaded.secrets:
         if file.exists() and file.stat().st_mode & 0o077:
@@ -75,7 +75,7 @@ def _checks(config: Path, *, notify: bool) -> Iterator[Evidence]:
     with open_context(loaded) as context:
         context.ledger.check_writable()
         events = output.count(context.ledger.last_seq(), "event")
-        yield Evidence(holds=True, detail=f"ledger: {events}, written with this key")
+        yield Evidence(holds=True, detail=f"ledger: {events}, signed with the configured key")
         yield from _check_ledger_file(loaded)
         yield from check_shared_ledger(context)
         yield from _check_running_agent(context)
@@ -91,7 +91,7 @@ def _checks(config: Path, *, notify: bool) -> Iterator[Evidence]:
             yield from _check_identity(app)
             yield from _check_health(app)
             for name, reason in app.monkeys.disabled.items():
-                yield Evidence(holds=False, detail=f"monkey {name}: disabled, injects nothing: {reason}")
+                yield Evidence(holds=False, detail=f"monkey {name}: disabled: {reason}")
             yield from check_guard_plugins(app.engine.context.guards)
             yield from check_calendars(app.engine.context.guards, app.context.clock)
             blackouts = next((guard for guard in app.engine.context.guards if isinstance(guard, BlackoutGuard)), None)
@@ -124,10 +124,10 @@ def _check_running_agent(context: Context) -> Iterator[Evidence]:
     if agent is None:
         yield from _check_address(context)
     elif agent.config is None and context.ledger.last_seq() == 0:
-        detail = f"the agent {agent.name} uses another ledger, so commands with this configuration do not reach it"
+        detail = f"the agent {agent.name} uses a different ledger, so it will not receive your commands"
         yield Evidence(holds=True, detail=detail, facts={ASKED: True})
     elif agent.config is None:
-        problem = "runs an older version that does not report its configuration: restart it with this version"
+        problem = "runs an older version that does not report its configuration: upgrade the agent to this version"
         yield Evidence(holds=False, detail=f"the agent {agent.name} {problem}")
     elif not agent.config.by_command:
         is_used = not agent.config.different and not agent.config.refused

@@ -49,7 +49,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "halt": "Stop everything: revert all faults and block new ones.",
         "resume": "Lift the halt.",
         "revert": "Revert the active faults of one run or of all runs.",
-        "analyse": "Record why a run failed, which unblocks its workload.",
+        "analyse": "Record why a run failed, and allow faults on its workload again.",
         "leave": "Stop the fleet and remove its objects from the cluster.",
     },
     "Used by the Helm chart": {
@@ -63,7 +63,7 @@ COMMANDS = {name: line for group in GROUPS.values() for name, line in group.item
 NEVER_SUGGESTED = frozenset({*GROUPS["Inject faults"], "resume", "leave", "watchdog"})
 """Commands never suggested for a typo, because running one by mistake could change a cluster."""
 SIMILAR = 0.75
-"""How similar a command must be to be suggested, from 0 to 1."""
+"""The minimum similarity (0 to 1) between a mistyped name and a command for that command to be suggested."""
 
 OTHER_WORDS = {
     "canary": "judge",

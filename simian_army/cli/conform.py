@@ -49,8 +49,8 @@ NAMED = 8
 
 
 NO_FILE = (
-    "GitHub and GitLab reject findings without a file, such as those from a cluster or standard input: save the "
-    "manifests to a file and check it with -f"
+    "GitHub and GitLab require a file path for each finding, but findings from a cluster or standard input have none: "
+    "save the manifests to a file and check it with -f"
 )
 
 
@@ -91,7 +91,7 @@ def conform(
         Form | None,
         typer.Option(
             "--format",
-            help="The output format. By default, it is inferred from the output file's extension, or is a table.",
+            help="The output format. By default, it is inferred from --output, falling back to a table.",
         ),
     ] = None,
     file: Annotated[
@@ -109,7 +109,9 @@ def conform(
         # a namespace is not among the checked targets, but it can still have findings
         findings = [finding for finding in found.findings if _is_meant(name, finding.target)]
         if not checked and not findings:
-            raise UsageError(f"no checked target is named {name}; `{simian(f'conform{again}')}` checks all targets")
+            raise UsageError(
+                f"{name} is not among the checked targets; run `{simian(f'conform{again}')}` to check all targets"
+            )
         found = replace(found, checked=checked, findings=findings)
     form = Form.JSON if as_json else form or ENDINGS.get(file.suffix.lower() if file else "", Form.TABLE)
     if file:
@@ -200,7 +202,7 @@ def _print(found: Findings, again: str) -> None:
         output.say(f"{found.coverage.summary}. {untested_text(found.coverage)}".strip())
     output.say(_summary(found))
     if len(names) > FEW:
-        output.say(f"`{simian(f'conform TARGET{again}')}` shows how to fix them")
+        output.say(f"`{simian(f'conform TARGET{again}')}` shows how to fix a target's findings")
 
 
 def _summary(found: Findings) -> str:

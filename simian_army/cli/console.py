@@ -28,9 +28,11 @@ def console(
     *,
     port: Annotated[
         int | None,
-        typer.Option("--port", metavar="PORT", min=0, max=65535, help="Override the port in console.listen (9107)."),
+        typer.Option(
+            "--port", metavar="PORT", min=0, max=65535, help="Override the port in console.listen (default: 9107)."
+        ),
     ] = None,
-    no_browser: Annotated[bool, typer.Option("--no-browser", help="Only print the address.")] = False,
+    no_browser: Annotated[bool, typer.Option("--no-browser", help="Print the URL without opening a browser.")] = False,
     config: ConfigFile = DEFAULT_CONFIG,
 ) -> None:
     """Open the web console, to view and stop active faults, and to check whether a fault caused an incident.
@@ -68,7 +70,7 @@ def open_in_browser(url: str) -> None:
 
     def open_page() -> None:
         if not webbrowser.open(url):
-            output.note("no browser found: open the address manually")
+            output.note("no browser found: open the URL manually")
 
     start_thread(open_page)  # some browsers return only when they are closed
 

@@ -173,7 +173,7 @@ def exit_code(found: Coverage, fail_under: float | None) -> int:
     if fail_under is None:
         return 0
     if found.percent < fail_under:
-        output.print_error(f"{found.percent:.4g}% of the opted-in workloads are tested; --fail-under is {fail_under:g}")
+        output.print_error(f"coverage of opted-in workloads is {found.percent:.4g}%, below --fail-under {fail_under:g}")
         return EXIT_CODES["failed"]
     if found.gaps:
         output.print_error(f"coverage is inconclusive: could not read {found.gaps[0]}")

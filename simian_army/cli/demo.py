@@ -82,7 +82,7 @@ def demo(
         errors = context.ledger.verify()
         reverted = sum(1 for _ in context.ledger.query(phase=Phase.REVERTED))
         count = context.ledger.last_seq()
-    verified = "; ".join(errors) or f"its {count} events are complete and unchanged"
+    verified = "; ".join(errors) or f"all {count} events are intact"
     output.say(f"\n{len(steps) + 1}. Verify the ledger: {verified}.", "bold")
     _print_next_steps(config)
     return 1 if errors or reverted != len(steps) - MOMENTARY else 0
@@ -90,7 +90,7 @@ def demo(
 
 def _test_shutdown(app: App) -> None:
     """Test how shop/web shuts down, on an extra pod that gets no traffic."""
-    _print_line("setup", "the kubelet is simulated; the server and the requests are real")
+    _print_line("setup", "the kubelet is simulated; the web server and requests are real")
     params = {"only": [SHUTDOWN], "request": "/products"}
     entry = entry_for_test(
         app.kinds, "shop/web", params, app.context.loaded.settings.resilience.timeout.total_seconds()
@@ -175,7 +175,7 @@ def _hold(app: App, monkey: str, done: str, meanwhile: Callable[[], None] | None
     for event in _events(app, outcome, Phase.INJECTED) if done else ():
         _print_line(done, _name(event))
     for event in _events(app, outcome, Phase.REVERTED):
-        _print_line("reverted", f"after {_took(app, event):.1f} s, and verified")
+        _print_line("reverted", f"after {_took(app, event):.1f} s (verified)")
 
 
 def _events(app: App, outcome: Outcome, phase: Phase) -> list[AuditEvent]:
@@ -210,8 +210,8 @@ def _write_config(folder: Path, *, aws: bool) -> Path:
 
 def _print_next_steps(config: Path) -> None:
     """Suggest what to try next, using only commands that cannot change the user's real clusters."""
-    output.say("\nNext, see every event of this demo, or write a configuration for your cluster:", "bold")
+    output.say("\nNext, view this demo's audit log, or create a configuration for your cluster:", "bold")
     output.command(f"simian audit -c {quote(str(config))}", 3)
     output.command("simian init", 3)
-    output.say("Or practise first, in a simulated cluster that keeps running until Ctrl-C:", "bold")
+    output.say("Or practise first in a simulated cluster that runs until you press Ctrl-C:", "bold")
     output.command("simian sandbox", 3)

@@ -42,9 +42,8 @@ from simian_army.results.model import Result
 from simian_army.scheduler.windows import parse_duration
 
 WAIT_HELP = (
-    "How long to wait for a command at `pause: ask` and after a halt. Defaults to 1h in a terminal. "
-    "If this option is 0s, or is omitted and there is no terminal, a halt ends the game day, "
-    "and a game day with `pause: ask` does not start."
+    "How long to wait for an operator at `pause: ask` or after a halt. Defaults to 1h in a terminal and 0s otherwise. "
+    "With 0s, a halt ends the game day, and a game day that uses `pause: ask` is rejected."
 )
 
 
@@ -144,4 +143,4 @@ def _remark(screen: Screen, options: DayOptions) -> str:
     if not (options.dry_run or screen.context.loaded.settings.dry_run):
         return "Ctrl-C reverts everything"
     reason = "" if options.dry_run else " (dry_run: true in the configuration)"
-    return f"dry run{reason}: nothing is changed, so limits such as `cooldown` do not count earlier steps"
+    return f"dry run{reason}: nothing is changed, so steps do not count towards limits such as `cooldown`"

@@ -45,7 +45,7 @@ def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json:
         elif code:
             output.note(result.summary)
     if not as_json:
-        output.say(f"`{revert}` waits until all faults are reverted, and reports any that are not.")
+        output.say(f"`{revert}` waits until all faults are reverted, and reports any failures.")
         output.say(f"`{resume}` lifts the halt.")
         if not reason.strip():
             output.say("To record the reason, run this command again with --reason TEXT.")
@@ -93,8 +93,8 @@ def _result(loaded: LoadedConfig, halted: Halted, cluster: ClusterHalt | None) -
     if halted.event:
         return FleetResult(f"halted, but {halted.doubt}")
     return FleetResult(
-        f"{HALTED}, if your agent uses {loaded.file.absolute()}. "
-        "If it uses another file or runs on another machine, run this command on its machine and pass its file to -c."
+        f"{HALTED}. This applies only if your agent runs on this machine and uses {loaded.file.absolute()}. "
+        "Otherwise, run this command on the agent's machine, and pass the agent's configuration file with -c."
     )
 
 

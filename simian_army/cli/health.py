@@ -64,7 +64,7 @@ def _check_agent(config: Path, path: str) -> dict[str, Any]:
     except (HttpError, ValueError, LookupError, TypeError) as error:  # another program may be using the port
         why = str(error) if isinstance(error, HttpError) else repr(error)
         if isinstance(error, HttpError) and error.code == "refused":
-            why = f"no agent is running here; `{simian('run')}` starts it"
+            why = f"no agent is running on this host; start one with `{simian('run')}`"
         return _single_check("agent", f"no response from {settings.listen}: {why}", ok=False)
 
 

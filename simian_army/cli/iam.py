@@ -17,7 +17,7 @@ from simian_army.core.text import quoted
 from simian_army.platforms.aws.policy import MAX_SIZE, policy, size_of
 
 IDENTITIES = {
-    AGENT: "the identity that the agent, the watchdog and commands use",
+    AGENT: "the IAM identity used by the agent, the watchdog and the CLI",
     ROLE: "the role in `platforms.aws.role`, in each account",
     SCHEDULER: "the role in `platforms.aws.scheduler_role`, in each account",
 }
@@ -37,7 +37,10 @@ def iam(
     fault: Annotated[
         list[str] | None,
         typer.Option(
-            "--fault", metavar="NAME", help="Also allow this fault, for game days.", autocompletion=fault_names
+            "--fault",
+            metavar="NAME",
+            help="Add the permissions that game days need for this fault.",
+            autocompletion=fault_names,
         ),
     ] = None,
 ) -> None:

@@ -23,7 +23,7 @@ fleet: my-fleet                # any name; it labels everything that Simian Army
 dry_run: true
 timezone: UTC                  # for schedules and blackouts, for example Europe/Berlin
 ledger: sqlite:///simian.db
-key: ${file:simian.key}        # signs marks and the ledger; back it up, and do not commit it
+key: ${file:simian.key}        # signs fault marks and the ledger; back it up, and do not commit it
 platforms:
   kubernetes:
     context: my-context        # as in `kubectl config get-contexts`, or in-cluster
@@ -88,7 +88,7 @@ def init(
     key = config.parent / "simian.key"
     for file in (config, key):
         if file.exists():
-            raise UsageError(f"{file} already exists; move it, or choose another folder with -c FILE")
+            raise UsageError(f"{file} already exists; move it, or use -c to specify a file in another folder")
     try:
         config.parent.mkdir(parents=True, exist_ok=True)
         key.touch(mode=0o600)

@@ -41,7 +41,7 @@ MOST_SAMPLES = 11_000
 """The maximum number of samples that Prometheus returns for one series."""
 
 _NAMED = re.compile(r"\s*([A-Za-z][\w .-]*+)\s*=(?![=~])\s*(.+)", re.DOTALL)
-"""Matches a named query, ``errors=QUERY``. PromQL never has a lone ``=`` before its first brace."""
+"""Matches a named query, ``errors=QUERY``. This is unambiguous: PromQL uses a single ``=`` only inside braces."""
 
 
 def judge(
@@ -49,8 +49,8 @@ def judge(
         str,
         typer.Argument(
             metavar="NEW",
-            help="The new release: a file of its metrics, its value for $members in --query (such as v2), "
-            "or its dimensions for --cloudwatch.",
+            help="The new release: a metrics file, the value that replaces $members in --query (such as v2), "
+            "or the dimensions for --cloudwatch.",
         ),
     ],
     unaffected: Annotated[
@@ -95,7 +95,7 @@ def judge(
         typer.Option(
             "--allow",
             metavar="[NAME=]AMOUNT",
-            help="The tolerance: 10% (higher), -10% (lower), or 0.005 (in the metric's unit). Repeatable.",
+            help="The allowed change: 10% (increase), -10% (decrease) or 0.005 (in the metric's unit). Repeatable.",
         ),
     ] = None,
     missing: Annotated[
@@ -148,8 +148,8 @@ def judge(
         typer.Option(
             "--previous",
             metavar="NAME",
-            help="The old release's name in the history. Defaults to OLD or, with --release or names such as canary "
-            "and stable, to the last release that passed.",
+            help="The old release's name in the history. Defaults to OLD. If you use --release or generic names "
+            "such as canary and stable, the default is the last release that passed.",
         ),
     ] = None,
     good: Annotated[
@@ -216,9 +216,9 @@ def _check_names(new: str, old: str) -> None:
     """Raise UsageError if a release name is empty, or if both names are the same."""
     for word, name in (("NEW", new), ("OLD", old)):
         if not name.strip():
-            raise UsageError(f"{word} is empty (is a shell variable unset?): name a release, such as v2")
+            raise UsageError(f"{word} is empty (is a shell variable unset?): specify a release, such as v2")
     if new == old:
-        raise UsageError(f"NEW and OLD are both {new}: name two different releases")
+        raise UsageError(f"NEW and OLD are both {new}: specify two different releases")
 
 
 def _check_report(report: Path | None, used: Sequence[Path]) -> None:
@@ -236,7 +236,7 @@ def _check_report(report: Path | None, used: Sequence[Path]) -> None:
 def _open_history(file: Path | None, naming: Naming, *, kayenta: bool) -> HistoryStore | None:
     if file is None:
         if naming != Naming():
-            raise UsageError("--release, --previous and --good name releases in a history: add --history FILE")
+            raise UsageError("--release, --previous and --good require --history FILE")
         return None
     if kayenta:
         raise UsageError("--history needs confidence intervals, which Kayenta does not compute: omit --kayenta")
@@ -272,7 +272,7 @@ def _named(queries: Sequence[str], releases: Releases) -> dict[str, str]:
             raise UsageError(f"two queries are named {name}: give each a unique name, as in errors=QUERY")
         if MEMBERS not in query:
             example = 'add a matcher such as {version="$members"}'
-            raise UsageError(f"the query {name} is the same for {releases[0]} and {releases[1]}: {example}")
+            raise UsageError(f"the query {name} does not distinguish {releases[0]} from {releases[1]}: {example}")
         if counter := raw_counter(query):
             raise UsageError(f"{counter} resets to 0 when a process restarts: compare rate({counter}{{...}}[1m])")
         found[name] = query
@@ -308,7 +308,7 @@ def _parse_missing(text: str) -> float:
     except ValueError:
         value = math.nan
     if not math.isfinite(value):
-        raise ValueError(f"{quoted(text)} is not a number: use 0 for an error counter with no data yet")
+        raise ValueError(f"{quoted(text)} is not a number: for example, use 0 for an error counter with no data yet")
     return value
 
 
@@ -317,9 +317,7 @@ def _with_missing(measured: Measured, texts: Sequence[str]) -> Measured:
     named = [text if "=" in text else f"={text}" for text in texts]
     if len({*measured.queries.values()} or measured.affected) > 1 and any(text.startswith("=") for text in named):
         name = next(iter(measured.queries.values()), next(iter(measured.affected)))
-        raise UsageError(
-            f"--missing must name a metric, because 0 is wrong for some metrics, such as latency: use {name}=0"
-        )
+        raise UsageError(f"--missing requires a metric name when several metrics are compared, for example {name}=0")
     return measured.without_gaps(_by_metric("--missing", named, measured, _parse_missing))
 
 

@@ -38,14 +38,14 @@ from simian_army.engine.forecast.simulation import FIRES, FireList, HeldTargetGu
 from simian_army.engine.outcome import Candidates
 
 SHOWN = 10
-"""The maximum number of runs per monkey, and of groups, in the text output."""
+"""The text output lists at most this many runs per monkey, and this many target groups."""
 GROUPS = 100
-"""The maximum number of groups to check against the guards even though no planned run selects them."""
+"""The plan also checks the guards for target groups that no planned run selects, up to this many groups."""
 LONGEST_REASON = 160
 """The maximum length of a denial reason, in characters. `simian why` prints the full text."""
 LONGEST_SEARCH = 15.0
 """The time limit for planning, in seconds. With `every: 2s`, planning every run would take minutes."""
-ASSUMPTION = "if targets stay as they are now and recover from each fault"
+ASSUMPTION = "assuming that targets do not change and always recover"
 
 
 def plan(
@@ -155,8 +155,8 @@ def _print(upcoming: UpcomingRuns) -> None:
         print_how_to_include(0)
     if any(run.faults for run in upcoming.runs):
         output.say(
-            "Targets may differ if pods are replaced before a run; "
-            "(estimate) means that an earlier run will replace some pods."
+            "Targets may differ if pods are replaced before a run. "
+            "A run is marked (estimate) if an earlier run will replace some pods."
         )
     if not upcoming.is_complete:
         until = output.local(upcoming.until, upcoming.zone)
@@ -179,10 +179,13 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
     length = span(upcoming.until - upcoming.start)
     if monkey in upcoming.after_rollouts:
         output.say(f"{monkey}: runs after rollouts, so its runs cannot be predicted", "bold")
-        output.say(f"  it selects {upcoming.monkeys[monkey]}; `{simian('why TARGET')}` shows the current verdicts")
+        output.say(
+            f"  this monkey selects {upcoming.monkeys[monkey]}; "
+            f"`{simian('why TARGET')}` shows whether a fault is currently allowed"
+        )
         return
     if not runs:
-        output.say(f"{monkey}: no run in the next {length}", "bold")
+        output.say(f"{monkey}: no runs in the next {length}", "bold")
         return
     dry_run = "; dry run: nothing will be changed" if runs[0].run.dry_run else ""
     owners = _what_owners_do(upcoming, monkey)
@@ -211,7 +214,9 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
 def _what_owners_do(upcoming: UpcomingRuns, monkey: str) -> str:
     if monkey in upcoming.need_approval:
         return "; each fault needs an approval"
-    return f"; owners are notified {span(upcoming.announced[monkey])} ahead" if monkey in upcoming.announced else ""
+    return (
+        f"; owners are notified {span(upcoming.announced[monkey])} in advance" if monkey in upcoming.announced else ""
+    )
 
 
 def _print_warnings(runs: Sequence[Forecast]) -> None:
@@ -262,7 +267,7 @@ def _fault_text(fault: Fault, *, with_kind: bool) -> str:
 def _print_frequencies(upcoming: UpcomingRuns) -> None:
     groups = list(upcoming.frequencies.items())
     rows = [(name, found.planned, f"{found.expected:.2f}") for name, found in groups[:SHOWN]]
-    dry_run = " without the dry run" if all(run.run.dry_run for run in upcoming.runs) else ""
+    dry_run = " if dry-run mode were off" if all(run.run.dry_run for run in upcoming.runs) else ""
     output.say(f"Faults per group{dry_run}, {ASSUMPTION}:", "bold")
     output.table(("group", "planned", "expected per week"), rows)
     if len(groups) > SHOWN:
@@ -386,7 +391,7 @@ def _calendar_event(upcoming: UpcomingRuns, run: Forecast) -> Event:
     event.add("dtend", run.at + max([SHORTEST, *(each.fault.hold for each in run.faults)]))
     dry_run, label = ("dry run, nothing is changed; ", "[dry run] ") if run.run.dry_run else ("", "")
     event.add("summary", f"{label}{run.entry}: {'only reports' if run.reports_only else _summary(faults)}")
-    event.add("description", f"{dry_run}{'; '.join(faults) or 'only reports'}. This applies {ASSUMPTION}.")
+    event.add("description", f"{dry_run}{'; '.join(faults) or 'only reports'}. This is a forecast, {ASSUMPTION}.")
     event.add("status", "CONFIRMED" if run.exact and not upcoming.halt else "TENTATIVE")
     event.add("transp", "TRANSPARENT")
     event.add("categories", ["chaos", run.entry])

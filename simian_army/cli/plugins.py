@@ -23,7 +23,7 @@ from simian_army.engine.forecast.selection_checks import DryRunCheck, EmptyModeC
 from simian_army.engine.forecast.simulation import HeldTargetGuard
 
 STEPS: tuple[type[Guard], ...] = (AnnouncementGuard, PaceCheck, EmptyModeCheck, HeldTargetGuard, DryRunCheck)
-"""Engine checks that are listed as guards, because they also deny faults under their own name."""
+"""Checks that are built into the engine. They are listed with the guards because their names appear in denials."""
 
 
 def plugins(
@@ -102,7 +102,7 @@ def _print_details(plugin: Plugin) -> None:
 def _undo(plugin: Plugin) -> Iterator[str]:
     about = plugin.undo_info()
     if about and plugin.options.own_opt_in:
-        yield f"It requires a separate opt-in: simian-army/chaos.{plugin.name}=enabled."
+        yield f"This fault requires a separate opt-in: simian-army/chaos.{plugin.name}=enabled."
     if about and not about["reversible"]:
         over = "ends when the platform finishes the operation" if plugin.options.effect_takes else "is instantaneous"
         yield f"The fault {over}, so there is nothing to revert."
@@ -112,4 +112,4 @@ def _undo(plugin: Plugin) -> Iterator[str]:
 
 
 def _restored(fields: list[str]) -> str:
-    return f"restores {', '.join(fields)}" if fields else "removes what it created"
+    return f"restores {', '.join(fields)}" if fields else "removes everything that the fault created"

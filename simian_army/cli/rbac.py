@@ -39,7 +39,10 @@ def rbac(
     fault: Annotated[
         list[str] | None,
         typer.Option(
-            "--fault", metavar="NAME", help="Also allow this fault, for game days.", autocompletion=fault_names
+            "--fault",
+            metavar="NAME",
+            help="Add the permissions that game days need for this fault.",
+            autocompletion=fault_names,
         ),
     ] = None,
     owner: Annotated[

@@ -60,9 +60,9 @@ def ready(
 ) -> int:
     """Check from a pipeline whether workloads can be released now. Nothing is changed.
 
-    Exit code 0: all are ready. 3: a workload has an active fault, has not recovered from one yet, or has a failed run
-    that needs an analysis. 4: unknown, because the ledger has no record of the workload, or because the ledger or the
-    watchdog's records cannot be read.
+    Exit code 0 means that all workloads are ready. Exit code 3 means that a workload has an active fault, has not
+    recovered from one yet, or has a failed run that needs an analysis. Exit code 4 means that readiness is unknown: the
+    workload is not in the ledger, or the ledger or the watchdog's records cannot be read.
     """
     names, seconds = _names(workloads or (), namespace), _seconds(wait)
     loaded, clock = read_config_leniently(config), SystemClock()

@@ -59,8 +59,8 @@ def revert(
         bool,
         typer.Option(
             "--force",
-            help="Close the run's stuck faults without reverting them, or all its active faults if none is stuck. "
-            "Prints the changes that remain. Needs --reason.",
+            help="Close the run's stuck faults without reverting them, and print the changes left on the targets. "
+            "If no fault is stuck, close all of the run's active faults. Requires --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,
@@ -135,7 +135,8 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
         return FleetResult(f"{output.count(held, 'fault')} not reverted yet: see `{simian('status')}`", 1)
     if unreadable:
         return FleetResult(
-            "all faults in the ledger are reverted; run this command again once the other sources can be read", 1
+            "all faults in the ledger are reverted, but others may still be active: fix the reported errors and retry",
+            1,
         )
     faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none was active"
     return FleetResult(f"run {options.run} is reverted" if options.run else f"all faults are reverted ({faults})")
@@ -153,7 +154,7 @@ def _force(context: Context, options: _Options, *, by_agent: bool) -> FleetResul
     """Close a run's faults that cannot be reverted, and print the manual steps to undo them."""
     if options.run not in {event.run for event, _ in context.ledger.open_faults()}:
         raise nothing_held(options.run)
-    with output.working("checking the remaining changes ..."):
+    with output.working("checking for unreverted changes ..."):
         closed = _force_by_agent(context, options) if by_agent else _force_here(context, options)
     for event in closed:
         _print_closed(event, options)
@@ -179,7 +180,7 @@ def _print_closed(event: AuditEvent, options: _Options) -> None:
         output.dump(output.event_json(event))
         return
     name, data = target_name(event), EndData.of(event)
-    output.say(f"closed by force: {data.fault} on {name}, which was {data.was}", "bold")
+    output.say(f"closed by force: {data.fault} on {name} (previous state: {data.was})", "bold")
     for line in data.left:
         output.say(f"  {line}")
 
@@ -194,10 +195,10 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
     """
     output.note(
         f"the ledger is unavailable ({error}); "
-        "reverting faults based on the watchdog's records and the marks on targets"
+        "using watchdog records and the fault marks on targets to find the faults to revert"
     )
     why = reverted_by(actor(), options.reason)
-    with output.working("looking for marks and records ..."):
+    with output.working("looking for fault marks and watchdog records ..."):
         found = revert_without_ledger(loaded, options.run, why, lambda fault: _print_reverted(fault, options))
     for fault in found.left:
         _print_reverted(fault, options)

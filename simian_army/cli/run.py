@@ -38,9 +38,9 @@ if TYPE_CHECKING:
 def run(*, config: ConfigFile = DEFAULT_CONFIG, dry_run: DryRun = False) -> int:
     """Run the agent, which injects faults on schedule, until it is stopped.
 
-    When the configuration changes, the agent reverts all faults and reloads it within seconds. On Ctrl-C or SIGTERM,
-    the agent reverts all faults and exits. Exit code 1 means that some could not be reverted; the agent retries when it
-    next starts.
+    When the configuration file changes, the agent reverts all faults and reloads the file within seconds. On Ctrl-C or
+    SIGTERM, the agent reverts all faults and exits. Exit code 1 means that some faults could not be reverted; the agent
+    retries when it next starts.
     """
     tune_malloc()
     log.configure()
@@ -123,7 +123,7 @@ class AgentProcess(Struct):
             task = PeriodicTask(watcher, context.clock, EVERY)
             with monitoring.watching(agent), monitoring.reporting_coverage(app), _answering(app), self._console(app):
                 if monitoring.url:
-                    note(f"metrics and health at {monitoring.url}")
+                    note(f"serving metrics and health checks at {monitoring.url}")
                 # `simian status` shows which configuration is used
                 if self.refused:
                     publish_refusal(context.fleet_access, self.refused)

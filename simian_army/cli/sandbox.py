@@ -27,11 +27,14 @@ NOT_WORKING = ("logs", "exec", "port-forward", "top", "create", "drain", "taint"
 
 
 def sandbox(
-    *, no_browser: Annotated[bool, typer.Option("--no-browser", help="Only print the console's address.")] = False
+    *,
+    no_browser: Annotated[
+        bool, typer.Option("--no-browser", help="Print the console's URL without opening a browser.")
+    ] = False,
 ) -> int:
     """Run a small practice cluster with an agent and the console, until you press Ctrl-C.
 
-    Only this machine can reach it. Your own clusters, kubeconfig and ledger are not touched.
+    The sandbox listens only on localhost. Your own clusters, kubeconfig and ledger are not touched.
     """
     with output.working("starting ..."), open_sandbox() as files, files.log.open("a", encoding="utf-8") as stream:
         log.configure(stream)  # in the terminal, the log would scroll the instructions out of view

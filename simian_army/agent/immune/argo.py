@@ -41,7 +41,7 @@ CONTROLLER_WAIT = 10.0
 _POLL, _STANDS = 0.25, 2.0  # seconds
 
 _EPHEMERAL = "rollout.argoproj.io/ephemeral-metadata"
-"""The ReplicaSet annotation that lists the labels and annotations that Argo added, such as for ``stableMetadata``."""
+"""The ReplicaSet annotation in which Argo tracks the pod metadata that it adds, such as ``stableMetadata``."""
 
 _TERMS = ("requiredDuringSchedulingIgnoredDuringExecution", "preferredDuringSchedulingIgnoredDuringExecution")
 
@@ -84,7 +84,7 @@ def prepare_abort(cluster: Kubernetes, rollout: Rollout) -> RollbackAction:
         cluster.patch_status(rollout.workload, [*unchanged, {"op": "add", "path": "/status/abort", "value": True}])
         return f"aborted, so Argo Rollouts will return to revision {rollout.old.revision}"
 
-    return RollbackAction(f"abort it and return to revision {rollout.old.revision}", abort)
+    return RollbackAction(f"abort the rollout and return to revision {rollout.old.revision}", abort)
 
 
 def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment: Json | None) -> RollbackAction:
@@ -110,7 +110,9 @@ def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment:
         try:
             _skip_steps(cluster, rollout, target, template)
         except SimianError as error:
-            problems.append(f"the Rollout may repeat its steps unless you fully promote it: {error}")
+            problems.append(
+                f"the Rollout's steps could not be skipped and may run again unless you fully promote it: {error}"
+            )
         # Do this last: right after the patch, the controller writes so often that our update would conflict.
         problems.append(give_back_fields(cluster, target, deployment or found))
         return "; ".join(filter(None, problems))
@@ -143,7 +145,9 @@ def _skip_steps(cluster: Kubernetes, rollout: Rollout, holder: Target, template:
                     cluster.patch_status(workload, [_expect("currentPodHash", pod_hash), promote])
                 asked = clock.monotonic()
         clock.wait(Event(), _POLL)
-    raise Refused(f"the Argo Rollouts controller did not observe the old pod template within {CONTROLLER_WAIT:g} s")
+    raise Refused(
+        f"the Argo Rollouts controller did not observe the restored pod template within {CONTROLLER_WAIT:g} s"
+    )
 
 
 def _without_empty(value: object) -> object:

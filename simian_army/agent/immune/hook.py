@@ -56,5 +56,5 @@ class Hook(Value):
                     break
             if delay is None or self.server.clock.wait(self.stopping, delay):
                 break
-        result = f"it is unknown whether {self} accepted the request" if is_unknown else f"{self} rejected the request"
+        result = f"cannot confirm that {self} accepted the request" if is_unknown else f"{self} rejected the request"
         return f"{result} ({answer}{f'; {tries} attempts' if tries > 1 else ''}): make sure that the change is reverted"

@@ -27,7 +27,10 @@ _REFERENCES = {
     "ConfigMap": ("configMap.name", "configMapRef.name", "valueFrom.configMapKeyRef.name"),
     "Secret": ("secret.secretName", "secret.name", "secretRef.name", "valueFrom.secretKeyRef.name"),
 }
-"""The field paths at which a volume, projected source, ``envFrom`` item or variable references each kind."""
+"""The fields through which a pod template can refer to a ConfigMap or a Secret.
+
+Each path is relative to a volume, a projected volume source, an ``envFrom`` item or an environment variable.
+"""
 
 
 def check_rollback(cluster: Kubernetes, namespace: str, workload: Json, template: Json) -> tuple[str, ...]:
@@ -49,7 +52,7 @@ def check_rollback(cluster: Kubernetes, namespace: str, workload: Json, template
     warnings = (
         ("could not verify that these required objects still exist", unchecked),
         ("`kubectl apply` and `helm upgrade` will keep these restored fields even if the manifest omits them", kept),
-        ("a rollback does not undo changes to", shared),
+        ("a rollback does not undo changes to these objects", shared),
     )
     return tuple(one_line(f"{text}: {join_first(items, MAX_NAMED)}", 400) for text, items in warnings if items)
 

@@ -173,10 +173,10 @@ class Responder(Value):
             hand_over = RollbackAction(f"call {self.hook}", partial(self.hook.hand_over, case), restores=False)
             return RollbackPlan((*abort, hand_over), aborts=can_abort)
         if abort:
-            return RollbackPlan(abort, f"the pod template is unchanged: revert {change}", aborts=True)
+            return RollbackPlan(abort, f"an abort does not restore the pod template: revert {change}", aborts=True)
         _check_no_flagger(cluster, rollout)
         undo = argo.prepare_undo(cluster, rollout, found, deployment) if is_argo else None
-        doubt = f"revision {rollout.old.revision} was never seen fully rolled out: check that its pods are running"
+        doubt = f"revision {rollout.old.revision} may never have finished rolling out: check that its pods are running"
         return RollbackPlan((undo or prepare_rollback(cluster, rollout, found),), doubt if rollout.overtook else "")
 
     def _check_consent(self, rollout: Rollout, found: Json, advice: str) -> None:
@@ -202,13 +202,13 @@ class Responder(Value):
         """
         cluster, scope = self.cluster, rollout.workload.scope
         if not watch.was_good:
-            raise Refused("it is unknown whether the steady state held before the rollout")
+            raise Refused("cannot confirm that the steady-state checks passed before the rollout")
         if self._had_fault(watch):
-            raise Refused("a fault from this fleet may have caused the failure")
+            raise Refused("the failure may have been caused by an injected fault, not by the rollout")
         # A kubeconfig can point anywhere, so verify the cluster before changing a workload.
         (identity,) = cluster.identities()
         if not (watch.record.run.dry_run or identity.embedded or identity.id == self.cluster_uid):
-            raise Refused(f"this cluster is {identity.id}, which does not match `platforms.kubernetes.cluster_uid`")
+            raise Refused(f"the cluster UID {identity.id} does not match `platforms.kubernetes.cluster_uid`")
         if halt := self.context.halts.read_now(cluster.name, [scope]).halt_for(scope):
             raise Refused(str(halt))
         if not cluster.may_go_on():
@@ -266,6 +266,6 @@ def _check_no_operator(*objects: Json) -> None:
 def _by_hand(rollout: Rollout) -> str:
     target, revision = rollout.workload, rollout.old.revision
     if target.kind == ARGO:  # kubectl needs a plug-in to undo an Argo Rollout
-        return f"To roll it back manually, return to revision {revision} in Argo Rollouts"
+        return f"To roll back manually, return to revision {revision} in Argo Rollouts"
     undo = kubectl("rollout undo {} --namespace {}", f"{target.kind}/{target.name}", target.scope)
-    return f"To roll it back manually: {undo}" + (f" --to-revision={revision}" if revision.isdecimal() else "")
+    return f"To roll back manually: {undo}" + (f" --to-revision={revision}" if revision.isdecimal() else "")

@@ -17,22 +17,25 @@ from simian_army.platforms.kubernetes.facts import at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 OPT_IN = "simian-army/rollback"
-"""The workload label that opts in to rollbacks, with the value ``enabled``."""
+"""A workload opts in to automatic rollbacks by setting this label to ``enabled``."""
 
 ANOTHER = "another rollout has started"
-UNSEEN = f"the workload's controller has not observed the latest change, so it is possible that {ANOTHER}"
+UNSEEN = "the workload's controller has not observed the latest change yet, so another rollout may have started"
 
 _TEMPLATE = ("spec", "template")
 _ANNOTATIONS = ("metadata", "annotations")
 
 _OF_NOW = ("deployment.kubernetes.io/", LAST_APPLIED, "simian-army/")
-"""Prefixes of the annotations that a rollback keeps: those that `kubectl rollout undo` keeps, and ours."""
+"""A rollback leaves annotations with these prefixes unchanged.
+
+The prefixes cover Simian Army's annotations and the ones that `kubectl rollout undo` preserves.
+"""
 
 
 class RollbackAction(Value):
     """One step of a rollback.
 
-    ``what`` describes the step, as in "roll it back to revision 3". ``do`` runs the step and returns the result.
+    ``what`` describes the step, as in "roll back to revision 3". ``do`` runs the step and returns the result.
 
     ``restores`` is True if the step brings the old pods back. ``warnings`` are for the workload's owner.
     """
@@ -108,7 +111,7 @@ def rollback_to(rollout: Rollout, do: Callable[[], str], warnings: tuple[str, ..
         problem = do()
         return f"rolled back to revision {rollout.old.revision}" + (f", but {problem}" if problem else "")
 
-    return RollbackAction(f"roll it back to revision {rollout.old.revision}", roll_back, warnings=warnings)
+    return RollbackAction(f"roll back to revision {rollout.old.revision}", roll_back, warnings=warnings)
 
 
 def old_revision(rollout: Rollout, kept: Kept) -> Json:

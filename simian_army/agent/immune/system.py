@@ -157,7 +157,7 @@ class ImmuneSystem(Struct):
                 earlier.until = max(earlier.until, now + settings.seconds)
                 continue
             if earlier:
-                self._write(*self._watches.pop(uid).without_harm("another rollout superseded it"))
+                self._write(*self._watches.pop(uid).without_harm("the rollout was superseded by a newer one"))
             is_undo = self._undos.pop(uid, "") == rollout.new.revision  # the same undo has advanced a step
             if is_undo or (
                 earlier and earlier.rollout and undoes(settings.workloads.cluster, rollout, earlier.rollout)
@@ -191,7 +191,7 @@ class ImmuneSystem(Struct):
         watch.follow(progress, now, settings.seconds)
         detail = f"watching the steady state after {rollout}"
         if was_good is False:  # this rollout may be the remedy
-            detail = f"{rollout} is not watched: the steady state was already broken"
+            detail = f"not watching {rollout}: the steady state was already broken"
         self._write(watch.found(ROLLOUT, detail, f"{ROLLOUT}/{run.id}", _subject(settings, rollout)))
         if was_good is not False:
             self._watches[workload.id] = watch
@@ -229,7 +229,7 @@ class ImmuneSystem(Struct):
             if held.fault.target.group in groups and not record.run.dry_run:
                 holder.end(held.run.id, broken_steady_state(conclusion.reason), held.fault.target.id)
         self._write(*record.events(now=True))  # the evidence must survive a crash during the response
-        detail, about = f"the steady state broke afterwards: {conclusion.reason}", OutcomeData()
+        detail, about = f"the steady state broke after the fault: {conclusion.reason}", OutcomeData()
         if watch.rollout and self.rollouts:
             response = self.rollouts.responder.respond(watch, watch.rollout, conclusion.reason)
             about = OutcomeData(case=response.case, response=response.text)

@@ -18,10 +18,10 @@ from simian_army.results.measuring import SteadyStateRecord
 from simian_army.results.record import ROLLBACK_CHECK
 
 BAD_IN_A_ROW = 3
-"""Consecutive probe failures that break the steady state. Isolated failures occur in every rollout."""
+"""The steady state counts as broken after this many consecutive probe failures, since isolated ones are normal."""
 
 STALLED_AFTER = 600.0
-"""The minimum seconds to wait for the next new pod to become ready: the default progress deadline of a Deployment."""
+"""Wait at least this many seconds for each new pod to become ready. Matches the default ``progressDeadlineSeconds``."""
 
 
 class Watch(Struct):

@@ -16,7 +16,10 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.own_objects import OwnLease
 
 LONGEST = 60.0
-"""The longest Lease duration that the configuration allows, in seconds. It also caps a corrupted Lease."""
+"""The longest Lease duration that the configuration allows, in seconds.
+
+A larger ``leaseDurationSeconds`` is capped at this value, so that a corrupted Lease cannot block a takeover.
+"""
 
 
 class KubernetesLeaseStore(Struct):

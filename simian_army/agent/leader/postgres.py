@@ -67,7 +67,7 @@ class PostgresLeaseStore:
 
     @property
     def place(self) -> str:
-        return f"the lock of fleet {self.fleet} in {self._safe_url}"
+        return f"the advisory lock for fleet {self.fleet} in {self._safe_url}"
 
     def acquire(self) -> bool:
         with self._translate_errors():
@@ -170,7 +170,7 @@ class PostgresLeaseStore:
             yield
         except (psycopg.Error, OSError) as error:
             text = mask_secrets(" ".join(str(error).split()), secrets_in(parse_url(self.url)))
-            hint = "check that the ledger's server is running and can accept another connection"
+            hint = "check that the PostgreSQL server is running and has not reached its connection limit"
             raise LedgerError(f"{self.place} cannot be read: {text}; {hint}") from None
 
 

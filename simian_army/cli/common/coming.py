@@ -24,7 +24,7 @@ WHEN = ("monkeys", "safety", "timezone")
 """The settings that decide when monkeys run."""
 
 SPARED = 3
-"""The maximum number of workloads per announced fault for which to print the command that skips the fault."""
+"""The maximum number of workloads listed for an announced fault. Each is shown with a command that exempts it."""
 
 
 class Coming(Value):
@@ -76,7 +76,7 @@ def print_coming(coming: Coming, now: datetime, zone: tzinfo) -> None:
         at = output.with_distance(fault.at, now, zone)
         output.section("", [f"announced: {fault.kind} on {names} at {at}"])
         for workload in fault.workloads[:SPARED]:
-            output.remedy(workload.spare, f"To spare {workload.name} that day", output.TITLE_WIDTH + 2)
+            output.remedy(workload.spare, f"To exempt {workload.name} for that day", output.TITLE_WIDTH + 2)
     awaited = (f"{each.run.entry} will run after the rollout of {each.workload}" for each in coming.awaited)
     output.section("waiting", awaited)
 
@@ -127,13 +127,13 @@ def _game_day_text(found: OpenDay, now: datetime, zone: tzinfo) -> str:
         return f"{about} was interrupted {where}: last activity at {heard}"
     if day.wait and day.wait.what != FOR_TIME:
         until = output.near(day.wait.until, now, zone)
-        where = f"waiting before {step} since {since}, until {until} at the latest ({day.wait.why})"
+        where = f"waiting since {since} to start {step} ({day.wait.why}; times out at {until})"
     elif found.pause_until is None:
         where = f"{step} since {since}"
     elif found.pause_until > now:
         where = f"paused until {output.with_distance(found.pause_until, now, zone)}, then {step}"
     else:
         where = f"before {step} since {since}"
-    unknown = "" if found.is_running else "; it is unknown whether it is still running"
+    unknown = "" if found.is_running else "; the game day may no longer be running"
     leader = "" if day.leader == day.by else f", led by {day.leader}"
     return f"{about}, {where}, started by {day.by}{leader}{unknown}"

@@ -45,7 +45,7 @@ def print_comparison(compared: Compared, more: str, *, as_json: bool) -> None:
         _print_losses(losses, {metric.name: metric for metric in compared.metrics})
     output.say(f"{judgement.verdict}: {judgement.reason}", COLORS[judgement.verdict])
     if judgement.verdict == "inconclusive" and any(row.result.status == "inconclusive" for row in rows):
-        output.note(f"More samples may be conclusive: compare {more}.")
+        output.note(f"More samples may give a conclusive result: compare {more}.")
 
 
 def _cells(row: Row) -> tuple[str, ...]:

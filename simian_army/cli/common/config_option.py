@@ -39,7 +39,7 @@ def add_configs(context: Any, files: Iterable[str | Path]) -> list[Path]:
     if len(given) > 1 and command not in FOR_SEVERAL_FLEETS and not context.resilient_parsing:
         names = ", ".join(map(str, given.values()))
         raise UsageError(
-            f"{command} takes one configuration file, but -c names {len(given)}: {names}. "
+            f"{command} takes one configuration file, but {len(given)} were given: {names}. "
             "Run the command once for each file. "
             f"Only these commands accept several files: {', '.join(FOR_SEVERAL_FLEETS)}"
         )

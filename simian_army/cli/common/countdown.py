@@ -15,7 +15,7 @@ from simian_army.results.record import RunRecord
 from simian_army.results.running import HELD, Wait, current_wait
 
 SHORT = 1.0
-"""The minimum length of a wait, in seconds, before it is shown."""
+"""The delay in seconds before a countdown appears, so that short waits print nothing."""
 
 REPEAT = 300.0
 """Seconds between progress lines in a log. Some CI systems cancel a job that prints nothing for ten minutes."""

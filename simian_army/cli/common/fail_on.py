@@ -1,7 +1,7 @@
 """The ``--fail-on`` option of `simian once` and `simian gameday`, which makes exit codes stricter for pipelines.
 
-After a failed run, the next run is denied or selects another target, so without this option, simply rerunning the CI
-job would make the job pass.
+After a failed run, the next run is denied or selects another target. Without this option, a failed CI job would
+therefore pass when it is rerun.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ FailOnOption = Annotated[
     FailOn | None,
     typer.Option(
         "--fail-on",
-        help="Exit with code 1 if an earlier failure of this test has not been analysed. "
+        help="Exit with code 1 if an earlier failure of this test still needs `simian analyse`. "
         "If set to not-tested, also exit with code 1 if nothing was tested.",
     ),
 ]

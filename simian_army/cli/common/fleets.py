@@ -25,7 +25,7 @@ KEEP_ORDER = 1.0
 """Fleets that finish within this many seconds are printed in the order given; slower ones as they finish."""
 
 TIMEOUT = 120.0
-"""Seconds after which a fleet is abandoned. Requests have their own, shorter timeouts; reading a file has none."""
+"""Seconds to wait for a fleet's result. This is a backstop for operations without a timeout, such as file reads."""
 
 
 class FleetResult(Value):

@@ -149,7 +149,7 @@ class Screen(Struct):
         elif what == NOTED:
             self.announce(NoteData.of(event).note)
         elif what == WAITS and (waits_for := WaitData.of(event).waits_for) != FOR_TIME:
-            awaited = "the halt to be lifted, and then for a command" if waits_for == FOR_RESUME else "a command"
+            awaited = "the halt to be lifted, then for an operator" if waits_for == FOR_RESUME else "an operator"
             self.announce(f"waiting for {awaited} ({data.why}); next step: {day.title(data.number)}")
         elif what == DAY_STARTED and DayStartData.of(event).is_resumed:
             self.announce(f"{event.actor} resumed the game day after an interruption")

@@ -32,10 +32,13 @@ KEYS: Mapping[str, str] = {PAUSE: "p", GO_ON: "c", SKIP: "s", REPEAT: "r", STOP:
 HOW_TO_TYPE = "Type p (pause), c (continue), s (skip), r (repeat) or stop, then press Enter"
 
 GONE_AFTER = 2 * RENEW_EVERY + 1
-"""Seconds that a game day's lock must stay free before its process counts as dead, allowing time to reacquire it."""
+"""A game day's process is presumed dead once its lock has been free for this many seconds.
+
+The delay gives a running process time to reacquire a lost lock.
+"""
 
 SILENT_FOR = 900.0
-"""Seconds that a game day may be overdue before a watcher gives up, if the watcher cannot check its lock."""
+"""If a game day's lock cannot be checked, stop watching once the next event is this many seconds overdue."""
 
 
 def has_keyboard() -> bool:
@@ -96,14 +99,16 @@ class Seat(Struct):
             if now - alive > (GONE_AFTER if is_led is False else SILENT_FOR):
                 return self._report_loss(is_sure=is_led is False)
             if clock.wait(screen.stop, POLL_INTERVAL):
-                screen.announce(f"no longer watching; {day.id} continues. `{simian('day stop {}', day.id)}` stops it")
+                screen.announce(
+                    f"detached; {day.id} is still running. To stop it, run `{simian('day stop {}', day.id)}`"
+                )
                 return INTERRUPTED
 
     def _report_loss(self, *, is_sure: bool) -> int:
         day = self.follower.day
-        lost = "is gone" if is_sure else "has gone too long without reporting progress"
+        lost = "is no longer running" if is_sure else "has stopped reporting progress"
         left = f"the watchdog will revert active faults at their deadlines; `{simian('revert --all')}` reverts them now"
-        found = result("inconclusive", f"the leader of {day.id}, {day.leader}, {lost}: {left}{how_to_resume(day)}")
+        found = result("inconclusive", f"the leader of {day.id} ({day.leader}) {lost}: {left}{how_to_resume(day)}")
         if self.screen.as_json:
             output.dump({"gameday": day.id, "verdict": found.as_json()})
         self.screen.print_result(found)

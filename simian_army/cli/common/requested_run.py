@@ -86,7 +86,7 @@ class RequestedRun(Struct):
             self._show_wait(countdown)
             if not self.refused and context.clock.wait(stop, POLL_INTERVAL):
                 revert = simian("revert {}", self.run)
-                output.note(f"stopped waiting, but the agent continues the run; to revert its faults, use `{revert}`")
+                output.note(f"stopped waiting, but the run is still in progress; to revert its faults, use `{revert}`")
                 return
 
     def _show_wait(self, countdown: Countdown) -> None:

@@ -21,7 +21,10 @@ COLORS: Mapping[Word, str] = {"failed": "red", "inconclusive": "yellow", "not te
 STEADY_STATE_COLORS = {"held": "green", "broken": "red", "inconclusive": "yellow"}
 
 STILL_WATCHED = timedelta(minutes=1)
-"""If monitoring of a rollout has written no event for this long, it was interrupted: it saves samples more often."""
+"""Monitoring of a rollout is considered interrupted if it has written no event for this long.
+
+An active monitor writes its samples to the ledger at shorter intervals.
+"""
 
 
 def print_result(result: Result, before: str = "") -> None:
@@ -81,7 +84,7 @@ def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
     is_watched = is_led and not record.conclusions and now - events[-1].at < STILL_WATCHED
     found = run_result(record)
     if found.word != "failed" and record.measured:  # the other results already name the workload
-        found = replace(found, later=(sentence(f"it was a rollout of {target_name(seen[-1])}"),))
+        found = replace(found, later=(sentence(f"this result is for the rollout of {target_name(seen[-1])}"),))
     return LastRun(seen[-1], near(seen[-1].at, now, context.zone), found, detail_of(seen[-1]) if is_watched else "")
 
 

@@ -36,7 +36,7 @@ def halt_lines(answers: Sequence[SourceAnswer], zone: tzinfo) -> Iterator[str]:
             yield f"halted {describe_halt(found, zone)} (set in {answer.source.where})"
             yield f"  to lift it: `{answer.source.command(found.scope)}`"
         if answer.trouble:
-            yield f"unknown: {answer.source.where}: cannot be read: {answer.trouble}"
+            yield f"unknown: cannot read {answer.source.where}: {answer.trouble}"
 
 
 def halt_text(halt: Halt) -> str:
@@ -60,7 +60,7 @@ def stopped_group_text(attempt: Attempt) -> str:
     since, outcome = (
         (f"{attempt.stopped.since:%Y-%m-%d %H:%M:%S} UTC", attempt.stopped.outcome) if attempt.stopped else ("", "")
     )
-    return f"no new faults on {group_name(attempt)} since {since}, because run {attempt.run} failed: {outcome}"
+    return f"faults on {group_name(attempt)} blocked since {since} because run {attempt.run} failed: {outcome}"
 
 
 def print_next_steps(run: str, group: str, indent: int) -> None:
