@@ -30,7 +30,7 @@ from simian_army.scheduler.calendars.holidays import (
 
 REFRESH = {"url": timedelta(minutes=10), "file": timedelta(seconds=2)}
 STALE = {"url": timedelta(hours=1), "file": timedelta(minutes=1)}
-"""The defaults for ``refresh`` and ``stale``, by the calendar's origin."""
+"""The defaults for ``refresh`` and ``stale``, which depend on whether the calendar is a URL or a file."""
 
 WORDS = ("weekdays", "daily", "dates", "days", "holidays", "ical", "calendar")
 """The keys that define when a blackout applies. At least one is required."""
@@ -48,7 +48,9 @@ def _parse_days(value: object) -> object:
 class HolidaysSection(Section):
     """The public holidays of a country, or of one of its states or provinces."""
 
-    country: str = Field(description="Two-letter country code. `holidays: DE` and `DE-BY` are short forms.")
+    country: str = Field(
+        description="Two-letter country code. As a shorthand, write `holidays: DE`, or `holidays: DE-BY` for a state."
+    )
     subdivision: str = Field(
         default="",
         description="State or province code, or `none` for nationwide holidays only.",
@@ -61,7 +63,7 @@ class HolidaysSection(Section):
     @classmethod
     def _expand_country(cls, value: Any) -> Any:
         if value is False:  # Helm and PyYAML parse NO as a boolean
-            raise ValueError('false is not a country code: for Norway, put "NO" in quotes')
+            raise ValueError('false is not a country code: YAML reads NO (Norway) as false, so write "NO" in quotes')
         if not isinstance(value, str):
             return value
         country, _, subdivision = value.partition("-")
@@ -88,7 +90,7 @@ class BlackoutSection(Section):
     weekdays: Days = Field(default=frozenset(), description="Days of the week.")
     daily: Windows | None = Field(
         default=None,
-        description="Time ranges; the end time is exclusive. An overnight window belongs to the day it starts on.",
+        description="Daily time ranges, excluding the end time. An overnight range belongs to the day it starts on.",
     )
     dates: Ranges | None = Field(
         default=None,
@@ -112,11 +114,11 @@ class BlackoutSection(Section):
         default=None,
         description=(
             "How long a cached copy of the calendar stays valid. Must be longer than `refresh`. "
-            "Defaults to 1h for a URL and 1m for a file, or to three times `refresh` if that is longer."
+            "Defaults to three times `refresh`, with a minimum of 1h for a URL and 1m for a file."
         ),
     )
     calendar: str = Field(default="", description="Name of an entry in `calendars`.")
-    zone: Zone = Field(default="", description="IANA time zone of this window. Defaults to `timezone`.")
+    zone: Zone = Field(default="", description="IANA time zone of this window. Defaults to the top-level `timezone`.")
     monkeys: Annotated[Names, Some] = Field(
         default=(), description="Monkeys that this window applies to. Defaults to all."
     )
@@ -134,9 +136,9 @@ class BlackoutSection(Section):
             raise ValueError(f"the blackout is empty: set {', '.join(WORDS[:-1])} or {WORDS[-1]}")
         unused = [word for word in ("refresh", "stale") if getattr(self, word) is not None and self.ical is None]
         if unused:
-            raise LocatedError([(unused[0], f"{unused[0]} requires ical", "remove it, or add `ical`")])
+            raise LocatedError([(unused[0], f"{unused[0]} requires ical", "add `ical`, or remove this key")])
         if self.ical is not None and self.ages[1] <= self.ages[0]:
-            message = "the calendar would be stale before its next refresh"
+            message = "the cached calendar would expire before its next refresh"
             raise LocatedError([("stale", message, "make `stale` longer than `refresh`")])
         return self
 
@@ -170,11 +172,11 @@ def unknown_names(
         if blackout.calendar and blackout.calendar not in calendars:
             yield (
                 f"{where}.calendar",
-                f"there is no calendar {blackout.calendar!r}",
+                f"unknown calendar {blackout.calendar!r}",
                 suggest_or_list(blackout.calendar, calendars),
             )
         for name in set(blackout.monkeys) - set(monkeys):
-            yield f"{where}.monkeys", f"there is no monkey {name!r}", suggest_or_list(name, monkeys)
+            yield f"{where}.monkeys", f"unknown monkey {name!r}", suggest_or_list(name, monkeys)
     for name, windows in calendars.items():
         yield from _check_calendar(name, windows)
 
@@ -189,8 +191,8 @@ def _check_calendar(name: str, windows: Sequence[BlackoutSection]) -> Iterator[t
     for number, blackout in enumerate(windows):
         for word in ("calendar", "monkeys"):
             if getattr(blackout, word):
-                hint = f"set it in safety.blackouts, next to `calendar: {name}`"
-                yield f"{where}[{number}].{word}", f"{word} is not allowed in a calendar's window", hint
+                hint = f"move this key to the safety.blackouts entry that has `calendar: {name}`"
+                yield f"{where}[{number}].{word}", f"`{word}` is not allowed inside a calendar definition", hint
 
 
 def _check_ical_location(ical: str) -> None:
@@ -199,14 +201,14 @@ def _check_ical_location(ical: str) -> None:
     scheme, _, rest = ical.partition("://")
     if not rest and scheme == ical:
         if not ical.strip():
-            raise ValueError("specify the file or URL of a calendar")
+            raise ValueError("specify the calendar's file path or URL")
         return
     if scheme in ("webcal", "webcals"):
-        raise ValueError(f"{scheme}:// is for desktop calendars: use https:// instead")
+        raise ValueError(f"{scheme}:// URLs are not supported: use https:// instead")
     if scheme not in ("http", "https", "file"):
         raise ValueError(f"{scheme}:// is not supported: use a file path, or an https, http or file URL")
     if any(character.isspace() or not character.isprintable() for character in rest):
-        raise ValueError("a URL cannot contain spaces: use %20")
+        raise ValueError("a URL cannot contain spaces: encode them as %20")
     if (scheme == "file") == bool(urlsplit(ical).netloc):  # http(s) needs a host, and file must not have one
         fix = "use file:///PATH" if scheme == "file" else "use https://HOST/PATH"
-        raise ValueError(f"this is not a valid calendar URL: {fix}")
+        raise ValueError(f"invalid calendar URL: {fix}")

@@ -38,7 +38,7 @@ def _parse_due_after(value: object) -> object:
         return value
     length = parse_duration(str(value))
     if not length:
-        raise ValueError("must be longer than 0, or a fault would always be due: use a value such as 14d, or remove it")
+        raise ValueError("must be greater than 0: use a duration such as 14d, or remove the key")
     return _check_length(length, str(value))
 
 
@@ -54,7 +54,7 @@ def _check_limit(value: object) -> object:
     number = whole_number(value.strip()) if isinstance(value, str) else value  # text, as from an environment variable
     if value is None or (isinstance(number, int) and not isinstance(number, bool) and number >= 0):
         return number
-    raise ValueError(f"{value!r} is not a whole number of 0 or more; only `per_day` accepts fractions")
+    raise ValueError(f"{value!r} is invalid: must be a non-negative integer; only `per_day` accepts fractions")
 
 
 def _require_days(days: frozenset[int]) -> frozenset[int]:
@@ -83,7 +83,8 @@ class MonkeyBudget(Section):
     per_zone: Limit = Field(default=None, description="Maximum number of active faults in one zone.")
     per_region: Limit = Field(default=None, description="Maximum number of active faults in one region.")
     max_percent: MaxPercent = Field(
-        default=None, description="Maximum percentage of a group's members affected at the same time, rounded down."
+        default=None,
+        description="Maximum percentage of a group's pods or instances affected at the same time, rounded down.",
     )
     max_percent_namespace: MaxPercent = Field(
         default=None, description="Maximum percentage of a namespace's targets affected at the same time, rounded down."
@@ -92,7 +93,8 @@ class MonkeyBudget(Section):
         default=None, description="Minimum time between the starts of two faults in one group."
     )
     due_after: DueAfter = Field(
-        default=None, description="Give priority to opted-in groups that have had no fault for this long."
+        default=None,
+        description="Time without a fault after which an opted-in group gets priority in target selection.",
     )
 
 

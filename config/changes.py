@@ -125,7 +125,7 @@ class SecretReader(Struct):
 def _expect_same_key(changed: LoadedConfig, loaded: LoadedConfig) -> None:
     """Reject a changed fleet key, because the ledger and the fault marks on targets are signed with the old key."""
     if changed.settings.key != loaded.settings.key:
-        raise UsageError("the fleet key has changed: restart the agent when no fault is active")
+        raise UsageError("the fleet key has changed: to apply it, restart the agent when no fault is active")
 
 
 def _read(file: Path) -> bytes | None:

@@ -1,8 +1,8 @@
 """Compute the digests that a CLI command and the running agent use to check that they have the same configuration.
 
 The comparison covers only the settings that decide which faults start, and where and when. Connection settings are left
-out, because a laptop may reach the same cluster through a different kubeconfig context. The digests are keyed with the
-fleet key, so they cannot be used to guess the settings.
+out, because a laptop may reach the same cluster through a different kubeconfig context. The digests are HMACs that use
+the secret fleet key, so they cannot be used to guess the settings.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ PLACES = {
     "aws": ("accounts", "regions"),
     "toxiproxy": ("endpoints", "opt_in"),
 }
-"""Each platform's settings that determine where faults may be injected. The others are connection settings."""
+"""The platform settings to compare. Only those that determine where faults may be injected are included."""
 
 
 def compared_settings(loaded: LoadedConfig, *, dry_run: bool = False) -> ComparedSettings:

@@ -41,34 +41,35 @@ class ComparisonSection(JudgeSection):
     at_least: Duration = Field(
         default=timedelta(minutes=4),
         ge=timedelta(0),
-        description="Minimum period that the compared metrics must cover before the verdict can be `pass`.",
+        description="How long metrics must be collected before the verdict can be `pass`.",
     )
-    last: Duration = Field(default=timedelta(hours=1), description="Maximum period to compare.")
+    last: Duration = Field(default=timedelta(hours=1), description="Maximum lookback period for the compared metrics.")
     timeout: Duration | None = Field(
         default=timedelta(seconds=8),
         gt=timedelta(0),
         le=timedelta(minutes=1),
-        description=("Query timeout, after which the verdict is `inconclusive`. Keep it below the caller's timeout."),
+        description="Query timeout, after which the verdict is `inconclusive`. Keep it below the client's timeout.",
     )
     secret: SecretStr = Field(
         default=SecretStr(""),
-        description="Secret that is valid only for this comparison. Accepted as a bearer token; required for Flagger.",
+        description="Bearer token that grants access to this comparison only. Flagger webhooks require it in the URL.",
     )
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         yield from super()._missing_keys(kind)
         secret, every = self.secret.get_secret_value(), self.interval
         if secret and not re.fullmatch(f"[A-Za-z0-9_-]{{{SHORTEST_TOKEN},200}}", secret):
-            why = (
-                f"must consist of {SHORTEST_TOKEN} to 200 letters, digits, hyphens or underscores "
-                "(the value is not shown)"
-            )
+            why = f"must consist of {SHORTEST_TOKEN} to 200 letters, digits, hyphens or underscores (value redacted)"
             yield "secret", why, "generate one with `openssl rand -hex 32`"
         shortest = self.warm_up + max(self.at_least, FEWEST_SAMPLES * every)
         if self.last < shortest:
-            yield "last", f"no release could pass within {span(self.last)}", f"use {span(shortest)} or more"
+            yield (
+                "last",
+                f"{span(self.last)} is too short to cover `warm_up` and collect enough samples",
+                f"use {span(shortest)} or more",
+            )
         elif self.last > MOST_SAMPLES * every:
-            why = f"this period would need more than {MOST_SAMPLES} samples, at one every {span(every)}"
+            why = f"with one sample every {span(every)}, this period exceeds the limit of {MOST_SAMPLES} samples"
             yield "last", why, "use a shorter period, or increase `every`"
 
 

@@ -23,7 +23,7 @@ class ConsoleSection(Section):
     )
     start: bool = Field(
         default=False,
-        description="Allow console users to start or continue game days and to lift halts. Stopping is always allowed.",
+        description="Allow console users to start or resume game days and to lift halts. Users can always stop faults.",
     )
     game_days: Names = Field(
         default=(),
@@ -35,8 +35,8 @@ class ConsoleSection(Section):
     def _require_loopback(cls, value: str) -> str:
         if value and not ip_address(listen_address(value)[0]).is_loopback:
             raise ValueError(
-                f"{value!r} is reachable from other machines, and the console has no login: use {LISTEN}, and "
-                "connect with `kubectl port-forward` or `ssh -L`"
+                f"{value!r} is reachable from other machines, and the console has no user authentication: "
+                f"use {LISTEN}, and connect with `kubectl port-forward` or `ssh -L`"
             )
         return value
 

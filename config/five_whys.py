@@ -14,11 +14,11 @@ from simian_army.core.printed_commands import simian
 LEVELS = 5
 """The maximum number of causes in an analysis."""
 
-HOW_TO_WRITE = "`simian analyse RUN --template` prints a template"
+HOW_TO_WRITE = "run `simian analyse RUN --template` to print a template"
 Text = Annotated[str, AfterValidator(str.strip), Field(min_length=1, max_length=2000)]
 HEAD = """\
 # The five whys of run {name}: why it failed, why that happened, and so on. List at most {most} causes.
-# Keep it blameless. A remedy prevents a recurrence, and its owner makes sure that it is carried out.
+# Keep it blameless. For each cause, give a remedy that prevents a recurrence, and an owner for that remedy.
 # Save this as {file}, fill it in, and then run: {command}
 run: {run}
 whys:
@@ -43,7 +43,7 @@ class Analysis(Section):
     @classmethod
     def _check_count(cls, value: tuple[Why, ...]) -> tuple[Why, ...]:
         if not 1 <= len(value) <= LEVELS:
-            raise ValueError(f"found {len(value)} whys, but 1 to {LEVELS} are required")
+            raise ValueError(f"must list between 1 and {LEVELS} causes, but found {len(value)}")
         return value
 
 
@@ -56,7 +56,7 @@ def load_analysis(path: Path, run: str) -> tuple[Why, ...]:
     analysis, lines, _ = read_model(path, Analysis, HOW_TO_WRITE)
     if analysis.run not in ("", run):
         other = f"the file is for run {analysis.run}, not run {run}"
-        hint = "correct `run` in the file, or pass the other run's ID"
+        hint = "correct `run` in the file, or pass the matching run ID on the command line"
         raise ConfigError([Mistake(str(path), line_of(lines, "run"), "run", other, hint)])
     return analysis.whys
 

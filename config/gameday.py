@@ -54,10 +54,10 @@ def _pause(value: object) -> timedelta | str:
     except ValueError as error:
         raise ValueError(
             f"{quoted(str(value))} is not a valid pause: use a duration such as 90s or 30m, "
-            f"or `{ASK}` to wait for a command"
+            f"or `{ASK}` to wait until a user resumes the game day"
         ) from error
     if pause > LONGEST_HOLD:
-        raise ValueError(f"{value} is too long: use at most {span(LONGEST_HOLD)}, or `{ASK}` to wait for a command")
+        raise ValueError(f"{value} is too long: use at most {span(LONGEST_HOLD)}, or `{ASK}` to resume manually")
     return pause
 
 
@@ -90,7 +90,7 @@ class StepSection(Section):
         if self.monkey:
             wrong_keys = [word for word in ONLY_FAULTS if word in self.model_fields_set]
             wrong += [
-                (word, f"`{word}` applies only to steps with a fault; a monkey uses its own setting", "remove it")
+                (word, f"`{word}` applies only to `fault` steps, not to `monkey` steps", "remove it")
                 for word in wrong_keys
             ]
         if wrong:
@@ -109,7 +109,7 @@ class GameDay(Section):
     @classmethod
     def _check_count(cls, value: tuple[StepSection, ...]) -> tuple[StepSection, ...]:
         if not 1 <= len(value) <= MOST_STEPS:  # a limit on the field would count the valid steps only
-            raise ValueError(f"found {len(value)} steps, but 1 to {MOST_STEPS} are required")
+            raise ValueError(f"must list between 1 and {MOST_STEPS} steps, but found {len(value)}")
         return value
 
 
@@ -152,7 +152,7 @@ def load_gameday(path: Path, known: KnownNames) -> GameDayPlan:
 
 
 def steady_states_of(path: Path) -> dict[int, dict[str, SteadyStateSection]]:
-    """Return a game day's probes by step number. Steps start at 1, and key 0 holds the whole game day's probes.
+    """Return a game day's probes by step number. Steps start at 1; key 0 holds the top-level probes.
 
     Raises:
         ConfigError: the file is invalid. The message lists every error.
@@ -199,8 +199,8 @@ def _probes(game_day: GameDay) -> dict[int, dict[str, SteadyStateSection]]:
 def _check_probes(probes: Mapping[str, SteadyStateSection]) -> Iterator[tuple[str, str, str]]:
     for where, probe in probes.items():
         for key in probe.keys_for_target:
-            why = f"{key} depends on the target, which is not available to a game day's probes"
-            hint = "use literal names, or move the probe to a monkey and run that monkey in a step"
+            why = f"`{key}` refers to the fault's target, but game day probes are not tied to a target"
+            hint = "replace any placeholders with literal names, or move the probe to a monkey's `steady_state`"
             yield f"{where}.{key}", why, hint
 
 
@@ -208,22 +208,22 @@ def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tu
     if step.monkey and step.monkey not in known.monkeys:
         yield (
             f"{where}.monkey",
-            f"the configuration has no monkey {step.monkey}",
+            f"monkey {step.monkey} is not defined in the configuration",
             suggest_or_list(step.monkey, known.monkeys),
         )
     elif step.monkey and step.hold and step.hold > known.monkeys[step.monkey]:
         own = known.monkeys[step.monkey]
         yield (
             f"{where}.hold",
-            f"monkey {step.monkey} has a hold of {own}, and a step cannot make its faults last longer",
-            "shorten the hold, or specify a fault instead of a monkey",
+            f"must not exceed {own}, the fault duration (`hold`) of monkey {step.monkey}",
+            "reduce the step's `hold`, or use `fault` instead of `monkey`",
         )
     for key, text, hint in known.check_hold(step.monkey or "", step.fault or "", step.hold) if step.hold else ():
         yield f"{where}.{key}", text, hint
     if step.fault and step.fault not in known.faults:
         yield (
             f"{where}.fault",
-            f"there is no fault {step.fault} on any configured platform",
+            f"fault {step.fault} is not available on any configured platform",
             suggest_or_list(step.fault, known.faults),
         )
     elif step.fault:

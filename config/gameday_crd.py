@@ -17,7 +17,7 @@ from simian_army.gameday.objects.model import Status
 from simian_army.platforms.kubernetes.kinds import GAME_DAY
 
 LONGEST_TEXT = 200
-"""The maximum length of a spec string that has no limit of its own, such as a cron expression."""
+"""The default ``maxLength`` for string fields in the spec. It applies to fields that declare no limit."""
 
 FOR_MONKEYS = frozenset({"after", "rest", "manual"})
 """The schedule keys that apply only to monkeys, not to GameDay objects."""

@@ -65,13 +65,13 @@ class GameDayObjects(Section):
         for number, name in enumerate(self.monkeys):
             where = f"{KEY}.monkeys[{number}]"
             if name not in known:
-                yield where, f"there is no monkey {name!r}", suggest_or_list(name, known)
+                yield where, f"unknown monkey {name!r}", suggest_or_list(name, known)
             elif reason := _leaves_namespace(known[name]):
-                yield where, f"{name} {reason}", "list only monkeys whose faults stay in one namespace"
+                yield where, f"{name} {reason}", "list only monkeys whose faults are confined to one namespace"
         for where, probe in self.keyed_probes().items():
             queries = [*filter(None, [probe.query]), *probe.matchers]
             if probe.node_pressure or any(query.names - {"namespace"} for query in queries):
-                why = "the probe depends on the target, which is not available to a game day's probes"
+                why = "the probe refers to the fault's target, but game day probes are not tied to a target"
                 yield where, why, "use only the placeholder $namespace, and do not use `node_pressure`"
 
 

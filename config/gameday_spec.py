@@ -33,7 +33,9 @@ class ObjectStep(Section):
     name: str = Field(
         default="", max_length=200, description="Name of the step, as shown in the status and the report."
     )
-    monkey: Name = Field(description="A monkey that the fleet makes available to GameDay objects.")
+    monkey: Name = Field(
+        description="Name of the monkey to run. Must be listed in the agent's `game_day_objects.monkeys`."
+    )
     target: str = Field(
         default="",
         max_length=300,
@@ -43,13 +45,15 @@ class ObjectStep(Section):
         default=None,
         gt=timedelta(0),
         description=(
-            "How long the fault lasts, such as 2m. Defaults to the monkey's hold setting, and cannot exceed it."
+            "How long the fault lasts, such as 2m. Defaults to the monkey's `hold` setting, and cannot exceed it."
         ),
     )
     pause: Annotated[Duration | None, BeforeValidator(lambda value: None if value == ASK else value)] = Field(
         default=timedelta(0),
         le=LONGEST_HOLD,
-        description="Time to wait after the step, such as 30s. With `ask`, the game day waits for a `go-on` command.",
+        description=(
+            "Time to wait after the step, such as 30s. Use `ask` to wait until a user sends the `go-on` command."
+        ),
     )
     overlap: bool = Field(default=False, description="Start the next step while this fault is still active.")
     expect: Literal["injected", "denied", "any"] = Field(
@@ -62,7 +66,7 @@ class ObjectStep(Section):
     probes: tuple[Name, ...] = Field(
         default=(),
         max_length=MOST_PROBES,
-        description="Names of the fleet's probes that must pass before, during and after the step.",
+        description="Names of probes that must pass before, during and after the step.",
     )
 
     def as_step(self) -> Step:
@@ -80,37 +84,41 @@ class ObjectStep(Section):
 
 
 class GameDaySpec(Section):
-    """A sequence of faults. The game day runs once for each generation of the spec, or on its schedule if set."""
+    """A sequence of faults. Without a schedule, the game day runs once on creation and after each spec change."""
 
     steps: tuple[ObjectStep, ...] = Field(
         max_length=MOST_STEPS,
-        description="The steps, in order. The game day ends at the first step that does not go as expected.",
+        description="The steps, in order. The game day ends at the first step that has an unexpected outcome.",
     )
     probes: tuple[Name, ...] = Field(
         default=(),
         max_length=MOST_PROBES,
-        description="Names of the fleet's probes that must pass throughout the game day.",
+        description="Probes that must pass throughout the game day, from the agent's `game_day_objects.probes`.",
     )
     first: int = Field(default=1, alias="from", ge=1, description="Number of the first step to run.")
     schedule: Schedule | None = Field(
-        default=None, description="Run on this schedule, in the fleet's time zone, instead of immediately."
+        default=None,
+        description="Run on this schedule instead of immediately. Times are in the agent's configured time zone.",
     )
     suspend: bool = Field(
-        default=False, description="Do not start automatically; wait for a command in `status.commands`."
+        default=False,
+        description="Do not start automatically. To start manually, run the command shown in `status.commands`.",
     )
     fleet: str = Field(
-        default="", max_length=40, description="The fleet that runs the game day, if the cluster has several fleets."
+        default="",
+        max_length=40,
+        description="The fleet (Simian Army installation) that runs the game day, if the cluster has several.",
     )
 
     @model_validator(mode="after")
     def _check_keys(self) -> GameDaySpec:
         wrong, schedule = [], self.schedule
         if not self.steps:
-            wrong.append(("steps", "there are no steps", "add at least one"))
+            wrong.append(("steps", "there are no steps", "add at least one step"))
         elif self.first > len(self.steps):
-            wrong.append(("from", f"there is no step {self.first}", f"use 1 to {len(self.steps)}"))
+            wrong.append(("from", f"there is no step {self.first}", f"use a number from 1 to {len(self.steps)}"))
         if schedule and not (schedule.every or schedule.cron or schedule.mtbf):
-            wrong.append(("schedule", "a GameDay supports only time-based schedules", "use every, cron or mtbf"))
+            wrong.append(("schedule", "a GameDay supports only time-based schedules", "use `every`, `cron` or `mtbf`"))
         if schedule and schedule.every and schedule.every < SHORTEST_INTERVAL:
             wrong.append(("schedule.every", f"must be at least {span(SHORTEST_INTERVAL)}", ""))
         if wrong:
@@ -147,8 +155,8 @@ def _check_step(where: str, step: ObjectStep, namespace: str, settings: Settings
     elif step.hold and step.hold > monkey.hold:
         yield (
             f"{where}.hold",
-            f"monkey {monkey.name} has a hold of {span(monkey.hold)}",
-            "a step can shorten the hold, but not extend it",
+            f"must not exceed {span(monkey.hold)}, the fault duration (`hold`) of monkey {monkey.name}",
+            "reduce the step's `hold`, or remove it",
         )
     elif step.hold:
         for key, text, hint in hold_mistakes(fault_names(monkey), step.hold):

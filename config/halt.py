@@ -8,32 +8,32 @@ NAME = r"^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?)?$"
 
 
 class HaltSection(Section):
-    """A file and a ConfigMap that can halt the fleet, in addition to a halt recorded in the ledger."""
+    """Settings for the halt file and the halt ConfigMap. Either can stop all faults, independently of the ledger."""
 
     file: str = Field(
         default="simian.halt",
         min_length=1,
-        description="Path of the halt file, relative to the configuration file. While it exists, the fleet is halted.",
+        description="Path of the halt file, relative to the configuration file. Faults are halted while it exists.",
     )
     namespace: str = Field(
         default="",
         pattern=NAME,
         max_length=63,
         description=(
-            "Namespace of the halt ConfigMap. Defaults to the agent's namespace; outside a cluster, no ConfigMap is "
-            "read by default. If this key is set, `simian halt` also annotates that ConfigMap."
+            "Namespace of the halt ConfigMap. If set, `simian halt` also annotates that ConfigMap. By default, an "
+            "in-cluster agent uses its own namespace, and other agents read no ConfigMap."
         ),
     )
     configmap: str = Field(
         default="simian-army-halt",
         pattern=NAME,
         min_length=1,
-        description="ConfigMap whose annotation `simian-army/halt` halts the fleet.",
+        description="Name of the halt ConfigMap. Annotate it with `simian-army/halt` to halt all faults.",
     )
 
 
 class WatchdogSection(Section):
-    """Where to store the records of active faults, which the watchdog uses to revert them if the agent dies."""
+    """Storage settings for watchdog records. The watchdog uses them to revert active faults if the agent dies."""
 
     namespace: str = Field(
         default="",

@@ -30,7 +30,7 @@ class WatchEntry(Section):
     name: str = Field(
         pattern=r"^[a-z0-9][a-z0-9-]{0,39}$",
         examples=["shop"],
-        description="Name of this entry. Its events are recorded under the monkey name `immune/NAME`.",
+        description="Name of this entry. Its events show `immune/NAME` in place of a monkey name.",
     )
     select: WorkloadSelect = optional_section("Workloads to watch. Defaults to all.")
     steady_state: tuple[SteadyStateSection, ...] = Field(
@@ -40,10 +40,10 @@ class WatchEntry(Section):
     @model_validator(mode="after")
     def _check_probes(self) -> WatchEntry:
         if not self.steady_state:
-            raise LocatedError([("steady_state", "is empty, so nothing would be measured", "add a probe")])
+            raise LocatedError([("steady_state", "must not be empty", "add a probe")])
         why = "the probe checks one node, but a workload is not tied to a single node"
         mistakes = [
-            (key, why, "use $namespace and $name in a query")
+            (key, why, "use a query that selects the workload with $namespace and $name")
             for key, probe in keyed("steady_state", self.steady_state).items()
             if probe.node_pressure or any(query and "node" in query.names for query in (probe.query, *probe.matchers))
         ]
@@ -58,7 +58,7 @@ class HookSection(Section):
     url: Url = Field(
         shown=shown,
         examples=["https://api.github.com/repos/OWNER/REPO/dispatches"],
-        description="URL that receives a JSON POST. Its path and query are never shown.",
+        description="URL that receives a JSON POST request. Its path and query string are redacted in all output.",
     )
     bearer: Token = Field(default=SecretStr(""), description="Bearer token for the server.")
     headers: Headers = Field(default={}, max_length=MAX_HEADERS, description="Additional HTTP headers.")
@@ -78,7 +78,7 @@ class HookSection(Section):
 
 
 class Immune(Section):
-    """How the agent monitors workloads after a fault or a rollout, and responds to violations. Off by default."""
+    """Settings for monitoring workloads after a fault or rollout, and for responding to failures. Off by default."""
 
     after_fault: Duration | None = Field(
         default=None,
@@ -124,7 +124,7 @@ class Immune(Section):
         unused = {"watch": "these entries have no effect", "rollback": "nothing would be rolled back"}
         unused |= {"hook": "the hook would never be called"}
         mistakes = [
-            (key, f"rollouts are not watched, so {why}", "add `after_rollout: 10m`")
+            (key, f"`after_rollout` is not set, so {why}", "add `after_rollout: 10m`")
             for key, why in unused.items()
             if getattr(self, key) and not self.after_rollout
         ]

@@ -18,7 +18,7 @@ from simian_army.judge.model import FATAL, Metric, Role, Rules
 from simian_army.platforms.promql import Query
 
 FEWEST_SAMPLES = 10
-"""The minimum number of samples during a fault for a meaningful comparison."""
+"""The minimum number of samples that a meaningful comparison requires."""
 
 MemberQuery = Annotated[
     Query,
@@ -34,22 +34,22 @@ class JudgeMetric(Section):
         default=None,
         examples=['max(latency_seconds{pod=~"$members"})'],
         description=(
-            'For `prometheus`: a PromQL query, in which `=~"$members"` selects a group\'s members. Each series is '
-            "compared separately."
+            'For `prometheus`: a PromQL query, in which `=~"$members"` selects the pods or instances to measure. '
+            "Each series is compared separately."
         ),
     )
     cloudwatch_metric: str = Field(
         default="",
         pattern=r"^(\S.*/[^/]+)?$",
         examples=["AWS/EC2/CPUUtilization"],
-        description="For `cloudwatch`: the metric, as `AWS/EC2/CPUUtilization`.",
+        description="For `cloudwatch`: the metric's namespace and name, such as `AWS/EC2/CPUUtilization`.",
     )
     dimensions: Mapping[str, str] = Field(
         default={},
         examples=["{InstanceId: $members}"],
         description=(
-            "All dimensions of the metric. `$members` expands to each member's name, and the mean across members "
-            "is compared."
+            "All CloudWatch dimensions of the metric. `$members` expands to the name of each pod or instance, and the "
+            "results are averaged."
         ),
     )
     statistic: str = Field(
@@ -58,36 +58,36 @@ class JudgeMetric(Section):
     allow: Annotated[Allowance, BeforeValidator(Allowance.parse)] = Field(
         default=Allowance(),
         description=(
-            "Allowed regression: `10%` higher, `-10%` lower, or an absolute amount such as `0.005` for metrics "
-            "that are often 0."
+            "Allowed regression. `10%` allows a 10% increase, and `-10%` a 10% decrease. For metrics that are often 0, "
+            "use an absolute value such as `0.005`."
         ),
     )
     missing: float | None = Field(
         default=None,
         examples=[0],
-        description="Value to use for missing data, such as `0` for errors. By default, the gap is not filled.",
+        description="Value to use for missing data, such as `0` for errors. By default, gaps are not filled.",
     )
     fatal: Annotated[float, BeforeValidator(parse_times)] = Field(
         default=FATAL,
         examples=["5x"],
         description=(
-            "If this metric is clearly worse by this factor, the verdict is `fail` regardless of the other metrics. "
-            "Does not apply to `info` metrics."
+            "Factor by which this metric must be worse than the control to force a `fail` verdict. The whole "
+            "confidence interval must exceed this factor. Does not apply to `info` metrics."
         ),
     )
     limit: float | None = Field(
         default=None,
         description=(
-            "For a `guard` metric: end the fault if affected members exceed this value in two consecutive samples. "
-            "If `allow` is negative, this value is a lower limit instead."
+            "For `role: guard`: end the fault if the metric exceeds this value on the affected targets for two "
+            "consecutive samples. If `allow` is negative, this value is a lower limit instead."
         ),
     )
     role: Role | None = Field(
         default=None,
         description=(
-            "A `guard` metric (unrelated to safety guards) can end the fault on its own. `scored` metrics can end it "
-            "through their combined score, and `info` metrics never end it. Defaults to `guard`, or to `scored` for "
-            "a query with several series."
+            "How the metric affects the verdict. A `guard` metric can fail the comparison on its own, a `scored` "
+            "metric counts towards the score, and an `info` metric is only reported. Defaults to `guard`, or to "
+            "`scored` for a query with several series."
         ),
     )
     group: str = Field(
@@ -97,8 +97,8 @@ class JudgeMetric(Section):
     required: bool = Field(
         default=True,
         description=(
-            "If `true`, missing data lowers the score and, for a `guard` metric, prevents a `pass`. "
-            "If `false`, the metric is ignored when it has no data."
+            "If `true`, missing data lowers the score. With `role: guard`, it also prevents a `pass` verdict. If "
+            "`false`, the metric is ignored when it has no data."
         ),
     )
 
@@ -115,10 +115,7 @@ class JudgeMetric(Section):
             if self.query is None:
                 yield "query", "the query is missing", 'use a query such as max(latency_seconds{pod=~"$members"})'
             elif counter := raw_counter(self.query.text):
-                why = (
-                    f"{counter} is a counter, which resets to 0 when a pod restarts, so a restart would look like an "
-                    "improvement"
-                )
+                why = f"{counter} is a counter, so a pod restart would reset it to 0 and look like an improvement"
                 yield "query", why, f"compare its rate instead: rate({counter}{{...}}[1m])"
             for key in sorted({"cloudwatch_metric", "dimensions", "statistic"} & self.model_fields_set):
                 yield key, f"{key} applies only to `cloudwatch`", "remove it"
@@ -130,7 +127,7 @@ class JudgeMetric(Section):
         elif not any(MEMBERS in value for value in self.dimensions.values()):
             yield (
                 "dimensions",
-                "no dimension uses $members, so the dimensions are the same for all members",
+                "no dimension uses $members, so the metric would be compared with itself",
                 "use a setting such as {InstanceId: $members}",
             )
 
@@ -161,14 +158,14 @@ class JudgeSection(ProbeSection):
     )
     control: Names = Field(
         default=(),
-        description="Members to use as the control, such as `web-baseline-*`. Defaults to the unaffected members.",
+        description="Pods or instances to compare against, such as `web-baseline-*`. Defaults to unaffected peers.",
     )
     weights: Mapping[str, Annotated[float, Field(ge=0)]] = Field(
         default={},
         examples=["{errors: 3}"],
         description="Weight of each metric or `group` in the score. Defaults to 1.",
     )
-    pass_score: float = Field(default=95, gt=0, le=100, description="Minimum score, out of 100, for a `pass`.")
+    pass_score: float = Field(default=95, gt=0, le=100, description="Minimum score, out of 100, for a `pass` verdict.")
     stop_score: float = Field(
         default=75, ge=0, lt=100, description="A score below this value ends the fault with the verdict `fail`."
     )
@@ -189,7 +186,7 @@ class JudgeSection(ProbeSection):
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         if not self.metrics:
-            yield "", "the metrics are missing", "use a setting such as metrics: [{name: latency, query: ...}]"
+            yield "", "at least one metric is required", "use a setting such as metrics: [{name: latency, query: ...}]"
         names = [metric.name for metric in self.metrics]
         for number, metric in enumerate(self.metrics):
             if metric.name in names[:number]:
@@ -208,14 +205,14 @@ class JudgeSection(ProbeSection):
         if self.metrics and not sum(self.weights.get(group, 1) for group in groups):
             yield "weights", "all weights are 0", "set at least one weight above 0"
         if self.stop_score >= self.pass_score:
-            why = "the score that ends the fault must be lower than the score that passes"
-            yield "stop_score", why, f"use a value below `pass_score`, which is {self.pass_score:g}"
+            why = "must be less than `pass_score`"
+            yield "stop_score", why, f"use a value below {self.pass_score:g}"
 
     def _wrong_for_cloudwatch(self) -> Iterator[tuple[str, str, str]]:
         if self.interval % timedelta(minutes=1):
             yield "every", "must be a whole number of minutes for CloudWatch", "use a setting such as `every: 1m`"
         if any("*" in name for name in self.control):
-            yield "control", "CloudWatch does not support wildcards", "use full member names, without *"
+            yield "control", "CloudWatch does not support wildcards", "list the exact names, without *"
 
     def too_short(self, hold: timedelta) -> Iterator[tuple[str, str, str]]:
         """Yield an error if the fault duration ``hold`` is too short for the judge to collect enough samples."""
@@ -225,7 +222,7 @@ class JudgeSection(ProbeSection):
                 f"a fault lasting {hold.total_seconds():g} s yields too few samples: "
                 f"at least {FEWEST_SAMPLES} are required"
             )
-            fix = f"set `every: {longest}s`, or use a longer hold"
+            fix = f"set `every: {longest}s`, or increase the fault duration (`hold`)"
             if self.cloudwatch and longest < 60:
                 fix = f"set `hold` to {FEWEST_SAMPLES}m or more"
             yield "judge.every", why, fix

@@ -63,7 +63,7 @@ def _check_exclusions(patterns: Names) -> Names:
         name = pattern.removeprefix("!")
         if not name or name != name.lstrip(" !"):
             raise ValueError(
-                f"{quoted(pattern)} excludes nothing: put the name directly after a single !, as in !shop-test"
+                f"{quoted(pattern)} is not a valid exclusion: use a single ! followed by the name, as in !shop-test"
             )
     return patterns
 
@@ -76,7 +76,7 @@ def _anywhere(pattern: str) -> str:
 
 def _percent(value: object) -> object:
     if isinstance(value, float) and 0 < value < 1:
-        raise ValueError(f"{value:g} looks like a fraction: use the percentage, {100 * value:g}")
+        raise ValueError(f"{value:g} looks like a fraction: did you mean {100 * value:g}%?")
     return typed(value).removesuffix("%").strip() if isinstance(value, str) else value
 
 
@@ -89,7 +89,8 @@ def _check_kubernetes_names(patterns: tuple[str, ...]) -> tuple[str, ...]:
             meant = near if pattern[0] != "!" else f'"!{near}"'
             hint = f"use [{', '.join(names)}]" if len(names) > 1 else f"did you mean {meant}?"
             message = (
-                f"{quoted(pattern)} matches nothing: names contain only lower-case letters, digits, hyphens and dots"
+                f"{quoted(pattern)} can never match: Kubernetes names contain only lower-case letters, digits, hyphens "
+                "and dots"
             )
             wrong.append((f"[{number}]", message, hint))
     if wrong:
@@ -99,7 +100,7 @@ def _check_kubernetes_names(patterns: tuple[str, ...]) -> tuple[str, ...]:
 
 def _require_some(names: tuple[str, ...]) -> tuple[str, ...]:
     if not names:
-        raise ValueError("an empty list would match everything: list some names, or remove the key")
+        raise ValueError("an empty list would match everything: list at least one name, or remove the key")
     return names
 
 
@@ -113,7 +114,7 @@ MaxPercent = Annotated[int | None, Field(ge=0, le=100), BeforeValidator(_percent
 """A percentage, or ``null`` for no limit."""
 Names = tuple[Annotated[str, AfterValidator(str.strip), Field(min_length=1)], ...]
 PATTERNS = "patterns"
-"""Marks a type whose strings are patterns, for the configuration reference."""
+"""``Annotated`` metadata that makes the generated configuration reference show a type as "list of patterns"."""
 
 Patterns = Annotated[Names, PATTERNS, AfterValidator(_check_exclusions)]
 """Name patterns with shell-style wildcards. A leading ``!`` excludes the matching names."""
@@ -126,7 +127,7 @@ Regions = Annotated[
 ]
 """Patterns for ``account/region``. A region without an account matches that region in every account."""
 Some = AfterValidator(_require_some)
-"""Rejects an empty list, for keys whose omission means "all"."""
+"""A validator that rejects an empty list. It is used for keys that match everything when they are omitted."""
 
 
 def optional_section(description: str) -> Any:

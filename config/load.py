@@ -27,7 +27,7 @@ _REFERENCE = re.compile(r"\$\{(env|file):([^}]*)\}")
 """A reference to a secret in an environment variable or a file."""
 _SHELL_VARIABLE = re.compile(r"\$\{(\w+)\}")
 _SECRET_KEYS = ("key", "ledger", "observe.token", "serve.token")
-"""The keys that hold secrets. Shell-style ``${NAME}`` is an error in them, because it would be used literally."""
+"""The keys that hold secrets. Their values must not contain shell-style ``${NAME}``, which is never expanded."""
 _TOP_LEVEL_KEY = re.compile(r"(\w+)(?:\[(\d+)\])?")
 _NOTIFIER_PARAMETER = re.compile(r"notices\[\d+\]\.with\.")
 _TO_REVERT = frozenset({"fleet", "key", "ledger", "platforms", "leader", "halt", "watchdog"})
@@ -97,7 +97,7 @@ def load_for_reading(path: Path, vet: Vet = allow_any_plugin) -> LoadedConfig:
 
 
 def load_monkeys(path: Path, vet: Vet = allow_any_plugin) -> tuple[MonkeyEntry, ...]:
-    """Read only the monkeys of a config file, for a process that connects to nothing and may have no secrets.
+    """Read only the monkeys from a config file. This is for offline commands, which may lack access to the secrets.
 
     Monkeys that refer to an unreadable secret are omitted.
 
@@ -260,7 +260,7 @@ class _ReferenceResolver(Value):
             return value
         if where in _SECRET_KEYS and (bare := _SHELL_VARIABLE.search(value)):
             hint = f"use ${{env:{bare[1]}}} or ${{file:PATH}}"
-            return self._mistake(where, f"{bare[0]} would be used literally", hint)
+            return self._mistake(where, f"{bare[0]} is not a valid secret reference and would not be expanded", hint)
         if not self.sends_notices and _NOTIFIER_PARAMETER.match(where):
             return value
         return _REFERENCE.sub(lambda match: self._read(match, where), value)
@@ -272,11 +272,13 @@ class _ReferenceResolver(Value):
             # the newline if it came from a variable, and drops it if it came from a file.
             return secret if where == "key" else secret.rstrip("\r\n")
         except KeyError:
-            return self._mistake(where, f"{match[0]} is not set", "set the variable before you start simian")
+            return self._mistake(
+                where, f"{match[0]} is not set", "set the environment variable before you start simian"
+            )
         except UnicodeDecodeError:
             return self._mistake(where, f"{match[0]} is not UTF-8 text", "check the path")
         except OSError as error:
-            hint = "use a file that the current user can read"
+            hint = "check that the file is readable by the current user"
             if isinstance(error, FileNotFoundError):  # `simian init` creates a key only with a new configuration
                 how = " (for a new fleet, generate a key with `openssl rand -hex 32`)" if where == "key" else ""
                 hint = f"create the file{how}"

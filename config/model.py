@@ -1,7 +1,7 @@
 """Base classes for declaring the sections of a YAML file, which ``config/reading.py`` validates.
 
-The API is modelled on pydantic's, but does not use pydantic, which would add 0.1 s to each command by building a
-validator for every key of every section at startup. This module inspects a section only if the file contains it.
+The API is modelled on pydantic's. Pydantic itself would add 0.1 s to each command, because it builds a validator for
+every key at startup. This module inspects a section only if the file contains it.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ from simian_army.core.older_names import KEYS
 from simian_army.core.values import Value, replace
 
 Found: TypeAlias = tuple[str, str, str | None]
-"""A validation error, as (nested key, message, suggestion). If the suggestion is None, the parent section adds one."""
+"""A validation error, as (key path, message, suggestion). A suggestion of None is later replaced with an example."""
 
 Vet: TypeAlias = Callable[[str, str, Mapping[str, Any], str], object]
-"""Validates a plug-in by kind, name, arguments and platform. For a monkey, returns the instance that it created.
+"""A function that validates a plug-in, given the plug-in's kind, name, arguments and platform.
 
-Raises ``LocatedError`` with every error.
+It raises a ``LocatedError`` that lists any problems. If the plug-in is a monkey, it returns the monkey instance.
 """
 
 ON = "true"
-"""The key ``on`` turns into this when a YAML 1.1 tool, such as PyYAML, rewrites the file."""
+"""An alias for the key ``on``. YAML 1.1 tools such as PyYAML read ``on`` as a boolean and write it back as ``true``."""
 
 REQUIRED: Any = ...
 """The default that marks a key as required."""
@@ -82,8 +82,9 @@ class FieldInfo(Value):
     keys: tuple[str, ...] = ()
     """All accepted spellings of this key, starting with the documented one."""
     section: Any = None
-    """The section class that declares this key. ``hint`` is the key's type annotation."""
+    """The section class that declares this key."""
     hint: str = ""
+    """The key's type annotation, as an unevaluated string."""
 
     @property
     def annotation(self) -> Any:
@@ -94,8 +95,8 @@ class FieldInfo(Value):
 def Field(*, default: Any = REQUIRED, **more: Any) -> Any:  # noqa: N802 - as in pydantic
     """Declare a key. The arguments are the attributes of ``FieldInfo``.
 
-    A default of ``{}`` is parsed as if the file contained it, which makes a section optional. ``pattern`` must match
-    the entire string. ``shown`` returns the displayable part of a partly secret value.
+    Use ``default={}`` for an optional section: if omitted, the section is parsed as an empty one. ``pattern`` must
+    match the entire string. ``shown`` is a function that redacts the value for display.
     """
     return FieldInfo(default, **more)
 
@@ -120,7 +121,7 @@ class ValidationInfo(Value):
 
 
 class SectionValidator(Value):
-    """A section's validator method. It checks the given ``keys``, or the whole section if the key is ``""``."""
+    """A section's validator method. It checks the given ``keys``, or the whole section if ``keys`` is ``("",)``."""
 
     method: Callable[..., Any]
     keys: tuple[str, ...]

@@ -34,7 +34,7 @@ class Approval(Section):
         """Return an error if approvals are not supported on the given platform."""
         if on == "kubernetes":
             return []
-        why = f"approval is not supported on {on}: it relies on a Kubernetes annotation and RBAC"
+        why = f"approval is not supported on {on}, because approvals rely on Kubernetes annotations and RBAC"
         return [("approval", why, "remove `approval`, and start the monkey manually with `simian once`")]
 
 
@@ -53,8 +53,8 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
     if monkey.announce is None:
         return
     if monkey.on != "kubernetes":
-        why = f"`announce` is not supported on {monkey.on}: owners need a Kubernetes annotation to opt out"
-        yield "announce", why, "remove it; `simian plan --ical` lists upcoming runs"
+        why = f"`announce` is not supported on {monkey.on}, because opting out of a run needs a Kubernetes annotation"
+        yield "announce", why, "remove `announce`, and use `simian plan --ical` to list upcoming runs"
     if monkey.schedule.after:
         why = "a run triggered by a rollout cannot be announced in advance"
         yield "announce", why, "set `every`, `cron` or `mtbf` in `schedule`, or remove `announce`"
@@ -62,7 +62,7 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
         why = "a manual run cannot be announced in advance"
         yield "announce", why, "set `every`, `cron` or `mtbf` in `schedule`, or remove `announce`"
     if monkey.approval:
-        why = "a fault that requires approval has no fixed time to announce"
+        why = "a fault that requires approval cannot be announced, because its start time is unknown"
         yield "announce", why, "remove either `announce` or `approval`"
 
 
@@ -71,7 +71,7 @@ def _parse_days(value: object) -> object:
 
 
 class EachGroup(Section):
-    """How often each group gets a fault. ``mean`` and ``min`` must both be in days, or both in working days."""
+    """How often to inject a fault into each group. ``mean`` and ``min`` must share a unit: days or working days."""
 
     mean: Annotated[WholeDays, BeforeValidator(_parse_days)] = Field(
         description="Mean time between two faults in one group, in days or working days."
@@ -88,7 +88,7 @@ class EachGroup(Section):
                 f"`mean` is {self.mean}, but `min` is {self.min}: use days for both, or working days for both"
             )
         if self.least.count > self.mean.count:
-            raise ValueError(f"`mean` is {self.mean}, which is less than `min` ({self.least})")
+            raise ValueError(f"`mean` ({self.mean}) must not be less than `min` ({self.least})")
         return self
 
     @property
@@ -100,7 +100,7 @@ class EachGroup(Section):
         """Return the monkey's keys that conflict with ``each_group``, each with the reason and a suggestion."""
         wrong = []
         if monkey.schedule.mtbf is not None:
-            hint = "use `schedule.every` or `schedule.cron` to set how often a group may be selected"
+            hint = "use `schedule.every` or `schedule.cron` instead of `schedule.mtbf`"
             wrong.append(("schedule.mtbf", "`each_group.mean` already sets the time between faults", hint))
         if monkey.schedule.after is not None:
             why = "`each_group` cannot be combined with runs triggered by rollouts"
@@ -122,7 +122,11 @@ class EachGroup(Section):
             )
         if monkey.budget.cooldown is not None:
             wrong.append(
-                ("budget.cooldown", "`each_group.min` already sets this monkey's cooldown", "remove either key")
+                (
+                    "budget.cooldown",
+                    "`each_group.min` already sets this monkey's cooldown",
+                    "remove `budget.cooldown` or `each_group`",
+                )
             )
         return wrong
 
@@ -141,7 +145,7 @@ def _parse_step(value: object) -> Amount:
 
 
 class Stages(Section):
-    """Limits how many targets a run may select, starting with a few and allowing more as runs pass."""
+    """Limits how many targets a run may select, starting with a few and allowing more after successful runs."""
 
     steps: tuple[Annotated[Amount, BeforeValidator(_parse_step)], ...] = Field(
         description="Limit on targets per run at each stage, as a number or a percentage of the eligible targets."
@@ -172,12 +176,14 @@ class Segment(Section):
     version: str = Field(
         default="",
         pattern=r"^([^=\s]+=\S+)?$",
-        description="A label or AWS tag and a pattern for its value, as `KEY=PATTERN`.",
+        description="Label or AWS tag that targets must match, in the form `KEY=PATTERN`.",
     )
     percent: Percent = Field(
         default=0, description="Percentage of groups to include. The same groups are selected in every run."
     )
-    salt: str = Field(default="", description="Any string. Changing it selects different groups for `percent`.")
+    salt: str = Field(
+        default="", description="Arbitrary string. Change it to make `percent` select a different set of groups."
+    )
 
     @model_validator(mode="after")
     def _check_keys(self) -> Segment:
@@ -195,13 +201,13 @@ class Segment(Section):
                 known = " and ".join(platforms)
                 yield (
                     f"segment.{word}",
-                    f"{on} has no {word}",
+                    f"{on} targets cannot be segmented by {word}",
                     f"`{word}` is supported only on {known}; `percent` works on every platform",
                 )
 
 
 SCOPES = {"kubernetes": "namespaces", "aws": "regions", "toxiproxy": "endpoints"}
-"""The ``select`` key that limits where targets are searched for, by platform."""
+"""Maps each platform to the ``select`` key that limits where to search for targets."""
 
 BARE = "none"
 """The value in ``owners`` that matches targets without an owner."""
@@ -210,7 +216,7 @@ OWNERS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob", "ReplicaSe
 """Well-known kinds of pod owner. Other kinds are allowed too, because operators define their own."""
 
 SIMILARITY = 0.8
-"""The similarity (1 is identical) at which a kind counts as a misspelling of a well-known one."""
+"""The similarity threshold, from 0 to 1, for treating an unknown owner kind as a misspelling of one in ``OWNERS``."""
 
 HINTS = {
     "labels": {"toxiproxy": ("proxies have no labels", "use `names` instead")},
@@ -239,14 +245,14 @@ HINTS = {
         "kubernetes": ("`kinds` is supported only on aws", "on kubernetes, use `owners`"),
         "toxiproxy": ("`kinds` is supported only on aws", "remove it"),
     },
-    "min_age": {"toxiproxy": ("the age of a proxy is unknown", "remove it")},
+    "min_age": {"toxiproxy": ("toxiproxy does not report the age of a proxy", "remove `min_age`")},
     "nodes": {
         "aws": ("`nodes` is supported only on kubernetes", "on aws, use `names` or `labels` to select instances"),
         "toxiproxy": ("`nodes` is supported only on kubernetes", "use `endpoints` to select proxies"),
     },
     "zones": {"toxiproxy": ("a proxy has no zone", "use `endpoints` to select proxies")},
 }
-"""The ``select`` keys that a platform does not support, each with the reason and a suggestion."""
+"""The errors to report for unsupported ``select`` keys, as ``{key: {platform: (message, suggestion)}}``."""
 
 
 def _check_query(value: str) -> str:
@@ -278,7 +284,9 @@ class Select(Section):
         examples=["app=web,tier in (a,b)"],
         description="Label selector. On AWS, it matches tags.",
     )
-    annotations: Query = Field(default="", description="Selector over annotations. Kubernetes only.")
+    annotations: Query = Field(
+        default="", description="Annotation selector, in label selector syntax. Kubernetes only."
+    )
     names: Annotated[Patterns, Some] = Field(default=(), description="Names of targets.")
     kinds: Annotated[tuple[str, ...], Some] = Field(
         default=(),
@@ -328,7 +336,7 @@ class Select(Section):
                 yield (
                     f"select.names[{number}]",
                     f"{name!r} matches nothing",
-                    "use only the name, without the slash and the part before it",
+                    "use only the name, without a NAMESPACE/ or KIND/ prefix",
                 )
         for word, hints in HINTS.items():
             if on in hints and getattr(self, word):

@@ -68,7 +68,7 @@ class Listener(Section):
 
 
 class Observe(Listener):
-    """Settings for the metrics and health server, for logging the ledger's hash, and for policy reports."""
+    """Observability settings: the metrics and health server, logging of the ledger's hash, and policy reports."""
 
     NAME: ClassVar[str] = "observe"
 
@@ -94,7 +94,7 @@ class NoticeSection(Section):
     use: str = Field(description="Name of the notifier, as listed by `simian plugins`.")
     on: tuple[Annotated[Phase, BeforeValidator(_by_todays_name)], ...] = Field(
         default=(Phase.STUCK, Phase.HALTED, Phase.JUDGED, Phase.PENDING),
-        description="Events to send. `judged` (the result of a run) is sent only for failures.",
+        description="Events to send. The `judged` event reports a run's result, and is sent only for failures.",
     )
     owners: Annotated[Patterns, Some] = Field(
         default=(),
@@ -107,7 +107,7 @@ class NoticeSection(Section):
         default={},
         alias="with",
         shown=sorted,
-        description="Parameters of the notifier. Their values are never shown.",
+        description="Parameters of the notifier. Their values are redacted in all output.",
     )
 
     @field_validator("on")

@@ -65,7 +65,7 @@ def check_hosts(value: Names) -> Names:
             raise LocatedError([(f"[{number}]", f"{quoted(pattern)} is not a valid host name", hint)])
     if value and all(pattern.startswith("!") for pattern in value):
         raise ValueError(
-            'exclusions alone would allow all other hosts: also list the allowed hosts, for example "*.example.com"'
+            'a list with only exclusions would allow all other hosts: add the allowed hosts, such as "*.example.com"'
         )
     return value
 
@@ -81,7 +81,7 @@ class Kubernetes(Section):
     )
     cluster_uid: str = Field(
         default="",
-        description=("UID of the kube-system namespace, printed by `simian check`. Required unless this is a dry run."),
+        description="UID of the kube-system namespace, printed by `simian check`. Required unless this is a dry run.",
     )
     server: str = Field(default="", description="Expected API server URL. A context that points elsewhere is rejected.")
     namespaces: Annotated[KubernetesPatterns, Some] = Field(
@@ -91,7 +91,7 @@ class Kubernetes(Section):
         default=500,
         ge=1,
         le=10_000,
-        description="Page size of list requests. If this is left at its default, metadata-only lists use 2000.",
+        description="Page size of list requests. Metadata-only requests use 2000 unless you change this value.",
     )
     timeout: Duration = Field(default=timedelta(seconds=5), description="Request timeout.")
     exec: bool = Field(
@@ -99,7 +99,7 @@ class Kubernetes(Section):
     )
     search_configmaps: bool = Field(
         default=False,
-        description="Also search a workload's ConfigMaps for the names of the Services that the workload calls.",
+        description="When looking for the workloads that call a Service, also search their ConfigMaps for its name.",
     )
     labels: Mapping[str, str] = Field(
         default={},
@@ -139,7 +139,7 @@ class Kubernetes(Section):
     def _check_keys(self) -> Kubernetes:
         if bool(self.context) == self.embedded:
             raise ValueError(
-                "there is no default cluster: set either `context` (a kubeconfig context, or in-cluster) or "
+                "specify exactly one cluster: set either `context` (a kubeconfig context, or in-cluster) or "
                 "`embedded: true`"
             )
         if self.embedded and self.server:
@@ -147,7 +147,7 @@ class Kubernetes(Section):
                 "`server` cannot be set with `embedded: true`, because the embedded cluster's port changes on every "
                 "start"
             )
-            raise LocatedError([("server", problem, "remove server")])
+            raise LocatedError([("server", problem, "remove `server`")])
         return self
 
 
@@ -157,15 +157,15 @@ class Aws(Section):
     regions: Names = Field(default=(), description="Regions to search for targets. Required unless `embedded` is true.")
     accounts: Names = Field(
         default=(),
-        description="Allowed account IDs, each 12 digits in quotes. Required unless this is a dry run.",
+        description="Allowed account IDs, as quoted 12-digit strings. Required unless this is a dry run.",
     )
     role: str = Field(
-        default="", description="Role to assume: `arn:aws:iam::{account}:role/NAME`. Required for several accounts."
+        default="", description="Role to assume: `arn:aws:iam::{account}:role/NAME`. Required with multiple accounts."
     )
     external_id: SecretStr = Field(default=SecretStr(""), description="External ID for assuming `role`.")
     scheduler_role: str = Field(
         default="",
-        description="Role that EventBridge Scheduler uses to start a stopped instance if no agent restarts it.",
+        description="Role that EventBridge Scheduler uses to restart a stopped instance if the agent fails to do so.",
     )
     profile: str = Field(default="", description="AWS profile name.")
     endpoint: str = Field(default="", description="Custom AWS endpoint URL.")
@@ -230,14 +230,16 @@ class Aws(Section):
         if self.embedded:
             return self
         if not self.regions:
-            raise ValueError("there are no default regions: list the regions, for example `regions: [eu-west-1]`")
+            raise ValueError("at least one region is required, for example `regions: [eu-west-1]`")
         if self.role and not _ROLE.fullmatch(self.role):
             raise ValueError(
                 f"{self.role!r} is not a role ARN: use arn:aws:iam::{{account}}:role/NAME, and keep the "
                 "{account} placeholder as is"
             )
         if len(self.accounts) > 1 and "{account}" not in self.role:
-            raise ValueError("multiple accounts require a role to assume in each: use arn:aws:iam::{account}:role/NAME")
+            raise ValueError(
+                "multiple accounts require a role in each account: set `role` to arn:aws:iam::{account}:role/NAME"
+            )
         return self
 
 
@@ -245,7 +247,7 @@ class Toxiproxy(Section):
     """One or more toxiproxy servers."""
 
     endpoints: Names = Field(default=(), description="URLs of the toxiproxy APIs. Required unless `embedded` is true.")
-    opt_in: Patterns = Field(default=(), description="Names of the proxies that may be slowed down.")
+    opt_in: Patterns = Field(default=(), description="Names of the proxies that are opted in to faults.")
     embedded: bool = Field(
         default=False, description="Use a built-in toxiproxy, which exists only while the command runs."
     )
@@ -316,8 +318,8 @@ class Platforms(Section):
             raise ValueError("configure at least one platform: kubernetes, aws or toxiproxy")
         if len({platform.embedded for platform in self.given.values()}) > 1:
             raise ValueError(
-                "embedded and real platforms cannot be mixed in one configuration, because the ledger could not "
-                "distinguish them later"
+                "embedded and real platforms cannot be mixed in one configuration, because simulated and real faults "
+                "would be indistinguishable in the ledger"
             )
         return self
 

@@ -21,7 +21,7 @@ from simian_army.core.text import suggest
 Problem: TypeAlias = tuple[str, str, str]
 """A problem with a plug-in's parameters, as (key under ``with``, message, suggestion)."""
 
-BESIDE = "move it out of `with`, to the same level as `with`"
+BESIDE = "move this key up one level, out of `with`"
 
 _ANY_TARGET = Target("", "", "", "", "", "", None, {})
 
@@ -64,7 +64,7 @@ def _located(problems: Sequence[Problem]) -> LocatedError:
 
 
 def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") -> tuple[Any, Sequence[Problem]]:
-    """Create the plug-in with these arguments. Return the instance, or None if none was created, and any problems.
+    """Try to create the plug-in, and return ``(instance, problems)``. The instance is None if it was not created.
 
     A guard is not created here; only its parameter names are checked. If the guard later fails to load, it denies
     every fault. That is safer than rejecting the configuration, which would also prevent reverts.
@@ -81,7 +81,8 @@ def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") ->
     except Exception as error:  # noqa: BLE001 - a plug-in may raise anything: it is one mistake in the configuration, not a traceback
         return None, [("", f"{plugin.name} cannot be created: {type(error).__name__}: {error}", "")]
     lacks = missing_members(created, Monkey) if plugin.kind == "monkey" else []
-    return created, [("", f"{plugin.name} lacks {', '.join(lacks)}: see simian_army.Monkey", "")] if lacks else []
+    message = f"{plugin.name} does not implement the simian_army.Monkey protocol: missing {', '.join(lacks)}"
+    return created, [("", message, "")] if lacks else []
 
 
 def _wrong_names(plugin: Plugin, arguments: Mapping[str, Any]) -> list[Problem]:
@@ -105,9 +106,9 @@ def _keys_beside(kind: str) -> Collection[str]:
 
 
 def _unusable_faults(faults: Sequence[str], on: str) -> list[Problem]:
-    """Return a problem for each fault that is not installed.
+    """Return a problem for each fault that is not installed or does not support the platform ``on``.
 
-    If all faults are installed, return a problem for each fault that needs another platform.
+    Platforms are checked only if all the faults are installed.
     """
     unknown = [fault for fault in faults if fault not in installed("fault")]
     if unknown:
@@ -147,7 +148,7 @@ def markable_kinds(settings: Settings, platform: str) -> tuple[str, ...]:
 def _not_installed(key: str, kind: str, name: str) -> Problem:
     plugins = installed(kind)
     hint = suggest(name, plugins) or f"available: {', '.join(plugins) or 'none'}"
-    return key, f"there is no {kind} {name!r}", hint
+    return key, f"unknown {kind} {name!r}", hint
 
 
 def _key_of(arguments: Mapping[str, Any], fault: str) -> str:

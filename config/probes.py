@@ -63,7 +63,7 @@ def _check_url(value: object) -> object:
     except ValueError:  # includes UnicodeError
         valid = ""
     if not valid or not text.isascii() or not text.isprintable() or " " in text or parts.fragment:
-        raise ValueError("this is not a URL (the value is not shown): use a value such as http://prometheus.shop:9090")
+        raise ValueError("invalid URL (value redacted): use a URL such as http://prometheus.shop:9090")
     return text
 
 
@@ -89,7 +89,7 @@ def _parse_matcher(value: object) -> object:
 def _check_token(value: SecretStr) -> SecretStr:
     token = value.get_secret_value()
     if not token.isascii() or not token.isprintable() or " " in token:
-        raise ValueError("a token must contain only ASCII characters, without spaces (the value is not shown)")
+        raise ValueError("a token must contain only ASCII characters, without spaces (value redacted)")
     return value
 
 
@@ -99,10 +99,10 @@ def _check_headers(value: Mapping[str, SecretStr]) -> Mapping[str, SecretStr]:
         if not _HEADER_NAME.fullmatch(name):
             raise ValueError(f"{name!r} is not a valid header name")
         if name.lower() in _OWN_HEADERS:
-            raise ValueError(f"the client sets {name} automatically: remove it")
+            raise ValueError(f"the {name} header is managed by the HTTP client: remove it from `headers`")
         if not 0 < len(text) <= MAX_HEADER or not text.isascii() or not text.isprintable():
             limit = f"1 to {MAX_HEADER} ASCII characters on one line"
-            raise ValueError(f"the value of {name} must be {limit} (the value is not shown)")
+            raise ValueError(f"the value of header {name} must be {limit} (value redacted)")
     if len({name.lower() for name in value}) < len(value):
         raise ValueError("a header is listed twice (header names are case-insensitive)")
     return value
@@ -164,7 +164,7 @@ class ProbeSection(Section):
         default=("*",), description="The alarms' regions, as `REGION` or `ACCOUNT/REGION`."
     )
     insufficient_data: bool = Field(default=False, description="Treat an alarm with insufficient data as healthy.")
-    http: Url | None = Field(default=None, shown=shown, description="URL that must respond.")
+    http: Url | None = Field(default=None, shown=shown, description="URL to check with an HTTP request.")
     status: Annotated[tuple[Status, ...], BeforeValidator(to_list)] = Field(
         default=(200,), description="HTTP status code, or list of codes, to treat as healthy."
     )
@@ -211,7 +211,7 @@ class ProbeSection(Section):
         kind = given[0]
         known = self.KEYS[kind] | self.FOR_ALL | {kind}
         unknown = sorted(self.model_fields_set - known)
-        wrong = [(key, f"{key} is not a key of {kind}", self._used_by(key)) for key in unknown]
+        wrong = [(key, f"`{key}` cannot be used with `{kind}`", self._used_by(key)) for key in unknown]
         if wrong := wrong or list(self._missing_keys(kind)):
             raise LocatedError(wrong)
         return self
@@ -233,7 +233,7 @@ class ProbeSection(Section):
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         if kind == "prometheus" and self.query is None:
-            yield "", "the query is missing", "set query, and min or max"
+            yield "", "the query is missing", "set `query`, and at least one of `min` and `max`"
         elif kind == "prometheus":
             yield from self._check_limits("query")
         if kind == "alertmanager" and not self.matchers:
@@ -248,14 +248,14 @@ class ProbeSection(Section):
     def _check_limits(self, key: str) -> Iterator[tuple[str, str, str]]:
         low, high = self.min, self.max
         if low is None and high is None:
-            yield key, "no limit is set, so any value would pass", "add min or max"
+            yield key, "no limit is set, so any value would pass", "set `min` or `max`"
         elif low is not None and high is not None and low > high:
             yield "min", f"min ({low:g}) is greater than max ({high:g})", "set min below max"
 
     def _used_by(self, key: str) -> str:
         """Describe which kinds of probe use a key."""
         kinds = [kind for kind, keys in self.KEYS.items() if key in keys or key == kind]
-        return f"it applies only to {' and '.join(kinds)}" if kinds else "remove it"
+        return f"this key applies only to {' and '.join(kinds)}" if kinds else "remove it"
 
 
 def keyed(key: str, sections: Sequence[S]) -> dict[str, S]:
@@ -271,10 +271,11 @@ def misplaced(
     for at, probe in sections.items():
         platform = NEEDS.get(probe.kind, "")
         if platform and platform not in platforms:
-            wrong.append((f"{at}.{probe.kind}", f"{platform} is not in platforms", f"add platforms.{platform}"))
+            wrong.append(
+                (f"{at}.{probe.kind}", f"the {platform} platform is not configured", f"add platforms.{platform}")
+            )
         unknown = [(n, name) for n, name in enumerate(probe.monkeys) if name not in monkeys]
         wrong += [
-            (f"{at}.monkeys[{n}]", f"there is no monkey {name!r}", suggest_or_list(name, monkeys))
-            for n, name in unknown
+            (f"{at}.monkeys[{n}]", f"unknown monkey {name!r}", suggest_or_list(name, monkeys)) for n, name in unknown
         ]
     return wrong

@@ -54,7 +54,7 @@ def read_section(kind: type[S], values: object, vet: Vet = allow_any_plugin) -> 
     for check in checks_of(kind, "", before=True):
         values = check(kind, values)
     if not isinstance(values, Mapping):
-        raise WrongValue("must be a section of keys and values")
+        raise WrongValue("must be a mapping of keys to values")
     given = [name for name, field in fields_of(kind).items() if not values.keys().isdisjoint(field.keys)]
     section = kind(frozenset(given))
     vars(section).update(_read_keys(kind, values, vet))
@@ -113,7 +113,7 @@ def _meant(key: str, fields: Collection[FieldInfo]) -> tuple[str, str]:
             if any(key in inner.keys for inner in fields_of(section).values()):
                 return f"{field.alias}.{key}", f"did you mean {field.alias}.{key}?"
     if any(field.alias == "with" for field in fields) and not suggest(key.lower(), names):
-        return "", f"parameters belong in `with`; {suggest_or_list(key.lower(), names)}"
+        return "", f"plug-in parameters belong under `with`; {suggest_or_list(key.lower(), names)}"
     similar_to_older = [field.alias for field in fields if suggest(key.lower(), field.keys[1:])]
     name = similar_to_older[0] if similar_to_older else key.lower()
     return closest(name, names), suggest_or_list(name, names)
@@ -197,7 +197,7 @@ def _read_list(parts: Sequence[Any], value: Any, vet: Vet) -> tuple[Any, ...]:
 
 def _read_mapping(parts: Sequence[Any], value: Any, vet: Vet) -> dict[str, Any]:
     if not isinstance(value, Mapping):
-        raise WrongValue("must be a section of keys and values")
+        raise WrongValue("must be a mapping of keys to values")
     return _read_all(value, parts[1], vet)
 
 
@@ -232,7 +232,7 @@ GENERIC: Mapping[Any, Callable[[Sequence[Any], Any, Vet], Any]] = {
 
 def _read_text(value: Any) -> str:
     if not isinstance(value, str):
-        raise WrongValue("must be text: put it in quotes" if isinstance(value, int | float) else "must be text")
+        raise WrongValue("must be a string: put it in quotes" if isinstance(value, int | float) else "must be a string")
     return value
 
 
@@ -246,7 +246,7 @@ def _read_number(value: Any) -> float:
 def _read_whole_number(value: Any) -> int:
     number = _read_number(value)
     if not number.is_integer():
-        raise WrongValue("must be a whole number")
+        raise WrongValue("must be an integer")
     return int(number)
 
 
@@ -270,7 +270,7 @@ def _check_limits(value: Any, field: FieldInfo) -> None:
     if value is None:
         return
     limits = (
-        (field.gt, gt, "must be more than"),
+        (field.gt, gt, "must be greater than"),
         (field.ge, ge, "must be at least"),
         (field.lt, lt, "must be less than"),
         (field.le, le, "must be at most"),
@@ -284,7 +284,7 @@ def _check_limits(value: Any, field: FieldInfo) -> None:
         unit = "characters" if isinstance(value, str) else "entries"
         raise WrongValue(f"must have at most {field.max_length} {unit}")
     if field.pattern and not re.fullmatch(field.pattern, value):
-        raise WrongValue(f"must have the form {field.pattern}")
+        raise WrongValue(f"must match the regular expression {field.pattern}")
 
 
 def _below(key: str, error: ValueError) -> list[Found]:

@@ -47,7 +47,7 @@ class ResilienceSection(Section):
         default=_DEFAULT.reconnect,
         ge=5 * _SECOND,
         le=timedelta(minutes=30),
-        description="How long requests may still fail after a dependency becomes available again.",
+        description="How long requests may continue to fail after a dependency becomes available again.",
     )
     external_hosts: Patterns = Field(
         default=(), description="Hosts outside the cluster that may be treated as dependencies."
@@ -60,7 +60,7 @@ class ResilienceSection(Section):
 
     exemptions: tuple[Mapping[str, Any], ...] = Field(
         default=(),
-        description="Accepted weaknesses, each with `rule` (the weakness), `targets`, `reason` and `until`.",
+        description="Known weaknesses to accept. Each entry has `rule` (weakness ID), `targets`, `reason` and `until`.",
     )
 
     @model_validator(mode="after")

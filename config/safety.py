@@ -31,7 +31,7 @@ OURS, CLUSTERS = "simian-army/", "kubernetes.io/"
 POD_KILLS = ("pod-evict", "pod-delete")
 KUBE_MONKEY_PREFIX = "kube-monkey/"
 KILLERS = {KUBE_MONKEY_PREFIX: "kube-monkey", "chaos.alpha.kubernetes.io/": "chaoskube"}
-"""Chaos tools that only kill pods, by label prefix. Their labels can opt a workload in to pod kills only."""
+"""Maps label prefixes to other chaos tools. These tools only kill pods, so their labels allow no other faults."""
 
 
 def _check_faults(info: ValidationInfo, key: str, faults: Names) -> None:
@@ -48,7 +48,7 @@ def _check_faults(info: ValidationInfo, key: str, faults: Names) -> None:
 def _check_text(value: object) -> object:
     if not isinstance(value, str):
         shown = str(value).lower() if isinstance(value, bool) else value
-        raise ValueError(f'the value must be text: put it in quotes, as in "{shown}"')
+        raise ValueError(f'the value must be a string: put it in quotes, as in "{shown}"')
     return value
 
 
@@ -72,7 +72,7 @@ class ForeignLabel(Section):
                 [(word, f"{self.key!r} is not a valid {word} key", "use a value such as example.com/chaos")]
             )
         if self.key.startswith(OURS):
-            raise LocatedError([(word, "Simian Army's own labels always apply", "remove this entry")])
+            raise LocatedError([(word, "Simian Army's own labels do not need to be listed", "remove this entry")])
         if self.key.startswith(CLUSTERS):
             raise LocatedError(
                 [(word, "the cluster sets this key automatically, so it cannot indicate an opt-in", "use another key")]
@@ -90,7 +90,7 @@ class ForeignLabel(Section):
 
     @property
     def on_workload(self) -> bool:
-        """Return whether the label counts only on workloads, as in kube-monkey.
+        """Return whether the label must be set on the workload itself, as kube-monkey requires.
 
         A pod's copy of such a label is ignored, because running pods keep the labels that they were created with, even
         after the workload opts out.
@@ -101,7 +101,10 @@ class ForeignLabel(Section):
         tool = next((tool for start, tool in KILLERS.items() if self.key.startswith(start)), None)
         wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
         if tool and wider:
-            message, hint = f"{self.key} belongs to {tool}, which only kills pods", f"use only {', '.join(POD_KILLS)}"
+            message, hint = (
+                f"{self.key} cannot allow this fault, because {tool} only kills pods",
+                f"use only {', '.join(POD_KILLS)}",
+            )
             raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
 
 
@@ -138,20 +141,22 @@ class Spare(Section):
     """Selects the members of a group (pods or instances) that faults must never stop."""
 
     labels: Annotated[str, BeforeValidator(_check_query)] = Field(
-        default="", description="Label selector for protected members. On AWS, it matches tags."
+        default="", description="Label selector for protected pods or instances. On AWS, it matches tags."
     )
     ordinal_zero: bool = Field(default=False, description="Also protect the first pod (`NAME-0`) of each StatefulSet.")
 
 
 class Quorum(Section):
-    """Conditions that keep enough of a group healthy when a fault stops one of its pods or instances."""
+    """Availability rules that ensure a group still has enough healthy pods or instances after a fault stops one."""
 
     keep: Keep = Field(
         default=Amount(1),
-        description="How many members must stay ready: a number, or a percentage of the desired count (rounded up).",
+        description="How many replicas must stay ready: a number, or a percentage of the desired count (rounded up).",
     )
-    spare_lone: bool = Field(default=True, description="Protect groups with a single member.")
-    whole: bool = Field(default=True, description="Protect groups with a missing member or a rollout in progress.")
+    spare_lone: bool = Field(default=True, description="Protect groups that have only one pod or instance.")
+    whole: bool = Field(
+        default=True, description="Protect groups that are missing a replica or have a rollout in progress."
+    )
     pdb: bool = Field(default=True, description="Respect PodDisruptionBudgets, even when deleting pods.")
     hpa: bool = Field(
         default=True, description="Keep at least `minReplicas` pods ready if a workload has a HorizontalPodAutoscaler."
@@ -159,7 +164,7 @@ class Quorum(Section):
     min_size: bool = Field(
         default=True, description="Keep at least `MinSize` instances in service in each Auto Scaling group."
     )
-    spare: Spare = optional_section("Members that are never stopped.")
+    spare: Spare = optional_section("Pods or instances that faults must never stop.")
 
     @property
     def floors(self) -> tuple[str, ...]:
@@ -182,7 +187,7 @@ class GuardPlugin(Section):
 def _check_protected(patterns: Names) -> Names:
     excluded = next((pattern for pattern in patterns if pattern.startswith("!")), "")
     if excluded:  # it might mean "none of these", or "all but these"
-        raise ValueError(f"{excluded} would protect nothing: list the namespaces to protect, without the ! prefix")
+        raise ValueError(f"exclusions such as {excluded} are not supported: list only the namespaces to protect")
     return patterns
 
 
@@ -190,8 +195,7 @@ def _check_policies(patterns: Names) -> Names:
     wrong = next((pattern for pattern in patterns if not pattern or pattern.startswith("!")), None)
     if wrong is not None:
         raise ValueError(
-            f"{wrong!r} is not a valid policy name: use a name such as require-probes, or kyverno/* for all policies "
-            "of a tool"
+            f"{wrong!r} is not a valid policy name: use a name such as require-probes, or a pattern such as kyverno/*"
         )
     return patterns
 
@@ -199,8 +203,8 @@ def _check_policies(patterns: Names) -> Names:
 def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
     """Return the reason why a conformity rule cannot be used to block faults, and a suggestion."""
     if name in known:
-        return f"{name} checks the results of past faults, so it cannot be used to deny faults", "remove it"
-    return f"there is no rule {name}", suggest_or_list(name, known)
+        return f"rule {name} checks the results of past faults, so it cannot be a precondition for faults", "remove it"
+    return f"unknown conformity rule {name}", suggest_or_list(name, known)
 
 
 class Safety(Section):
@@ -221,19 +225,20 @@ class Safety(Section):
         description="Protect pods that serve admission webhooks, API services or conversion webhooks.",
     )
     allow_irreversible: Names = Field(
-        default=(), description="Faults to allow even though nothing undoes them or replaces what they destroy."
+        default=(),
+        description="Irreversible faults to allow. These cannot be undone, and destroyed resources are not replaced.",
     )
     quorum: Quorum = optional_section("How many members of a group must stay healthy.")
     max_stuck: int = Field(
-        default=3, ge=1, description="Block all new faults while this many faults are stuck (cannot be reverted)."
+        default=3, ge=1, description="Block new faults while at least this many faults are stuck (cannot be reverted)."
     )
     recovery_limit: Duration = Field(
         default=timedelta(minutes=5),
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "Time limit for recovery. A group that takes longer gets no more faults until the cause is recorded with "
-            "`simian analyse`."
+            "Time limit for a group to recover from a fault. If it is exceeded, faults on that group are denied until "
+            "you record the cause with `simian analyse`."
         ),
     )
     probes: tuple[ProbeSection, ...] = Field(default=(), description="Health checks to run before and during a fault.")
@@ -248,7 +253,7 @@ class Safety(Section):
         description="Deny faults on workloads that fail these policies, according to policy reports.",
     )
     policy_warnings: bool = Field(default=False, description="Treat `warn` results as failures for `policies`.")
-    guards: tuple[GuardPlugin, ...] = Field(default=(), description="Guards from plug-ins.")
+    guards: tuple[GuardPlugin, ...] = Field(default=(), description="Additional safety guards provided by plug-ins.")
 
     @model_validator(mode="after")
     def _check_conformity(self) -> Safety:

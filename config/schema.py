@@ -52,7 +52,7 @@ from simian_army.scheduler.fire_times import CronSchedule, IntervalSchedule, upc
 
 LONGEST_HOLD = timedelta(hours=12)
 LONGEST_LEASE = timedelta(minutes=1)
-"""The maximum time for which a dead leader can block others from taking over."""
+"""The maximum duration of the leader lease. This limits how long failover takes if the leader dies."""
 
 SPARE = 3.0  # seconds that a lease must last beyond a request and a renewal
 
@@ -76,7 +76,7 @@ class Schedule(Section):
     )
     after: Literal["rollout"] | None = Field(
         default=None,
-        description="Set to `rollout` to run on a Deployment or StatefulSet after each new revision.",
+        description="Set to `rollout` to run the monkey on a Deployment or StatefulSet after each of its rollouts.",
     )
     manual: bool = Field(default=False, description="Run only through `simian once` and game days.")
     rest: Duration = Field(
@@ -119,9 +119,9 @@ class Schedule(Section):
             raise ValueError('`mtbf` requires a window that does not cross midnight, such as `between: "09:00-16:00"`')
         if self.mtbf is None and not self._ever_runs():
             why = (
-                "`every` is counted from midnight, and no run falls within the `between` window"
+                "the `every` intervals start at midnight, and no scheduled time falls within the `between` window"
                 if self.every
-                else "the date does not exist, or the time is outside the `between` window"
+                else "the `cron` expression specifies a nonexistent date, or a time outside the `between` window"
             )
             raise ValueError(f"the schedule would never run: {why}")
         return self
@@ -131,7 +131,9 @@ class Schedule(Section):
         if self.after and self.jitter:
             raise ValueError("`jitter` applies only to time-based schedules; to wait after a rollout, set `rest: 5m`")
         if self.manual and (self.between or self.jitter):
-            raise ValueError("a manual monkey has no schedule: remove `between` and `jitter`, or use a blackout")
+            raise ValueError(
+                "`between` and `jitter` cannot be used with `manual`: to restrict run times, use `safety.blackouts`"
+            )
         if self.rest and not self.after:
             raise ValueError("`rest` is the wait after a rollout, so it requires `after: rollout`")
         return self
@@ -181,7 +183,7 @@ class MonkeyEntry(Section):
         ge=SHORTEST_ANNOUNCEMENT,
         le=LONGEST_AHEAD,
         examples=["15m"],
-        description="How far in advance to notify owners of each run. Kubernetes only.",
+        description="How far in advance to announce each run to workload owners. Kubernetes only.",
     )
     each_group: EachGroup | None = Field(
         default=None, description="How often to inject a fault into each workload or Auto Scaling group."
@@ -204,8 +206,8 @@ class MonkeyEntry(Section):
     judge: JudgeSection | None = Field(
         default=None,
         description=(
-            "Compare the metrics of affected members with those of the rest of their group, "
-            "and end the fault if the affected members perform worse."
+            "Compare the metrics of affected pods or instances with those of their unaffected peers, and end the fault "
+            "if the affected ones perform worse."
         ),
     )
     with_: Mapping[str, Any] = Field(
@@ -232,12 +234,12 @@ class MonkeyEntry(Section):
         if self.use == RESILIENCE:
             unused = sorted({"hold", "steady_state", "traffic", "judge", "stages", "announce"} & self.model_fields_set)
             hint = "remove this key, and configure tests in the `resilience` section"
-            wrong += [(key, "does not apply to a test pod", hint) for key in unused]
+            wrong += [(key, "does not apply to the `resilience` monkey", hint) for key in unused]
         if self.traffic and self.on != "kubernetes":
             wrong.append(
                 (
                     "traffic",
-                    f"traffic is supported only on kubernetes, not {self.on}",
+                    f"`traffic` is supported only on kubernetes, not {self.on}",
                     "use an `http` probe in `steady_state`",
                 )
             )
@@ -296,7 +298,7 @@ class Settings(Section):
     fleet: str = Field(
         pattern=r"^[a-z0-9][a-z0-9-]{0,39}$",
         examples=["shop-eu"],
-        description="Name of this fleet, included in every mark and event. It must be unique.",
+        description="Unique name of this fleet (Simian Army installation). Included in events and fault marks.",
     )
     dry_run: bool = Field(
         default=True,
@@ -307,35 +309,39 @@ class Settings(Section):
     timezone: Zone = Field(default="UTC", description="IANA time zone for schedules, blackouts and working days.")
     ledger: SecretStr = Field(
         default=SecretStr("sqlite:///simian.db"),
-        description="URL of the ledger: an SQLite file, relative to the configuration file, or a PostgreSQL database.",
+        description="SQLite or PostgreSQL URL of the ledger. An SQLite path is relative to the configuration file.",
     )
     key: SecretStr = Field(
-        examples=["${file:simian.key}, with the output of `openssl rand -hex 32` in that file"],
-        description="Secret of at least 16 characters, used to sign marks, records and the ledger.",
+        examples=["${file:simian.key} (for a new fleet, generate the key with `openssl rand -hex 32`)"],
+        description="Secret of at least 16 characters, used to sign fault marks, watchdog records and the ledger.",
     )
     seed: str = Field(default="", description="Seed for all random choices. Defaults to a value derived from `key`.")
     platforms: Platforms = Field(
         examples=["{kubernetes: {context: shop-eu}}"],
         description="Platforms to connect to. At least one is required. Embedded and real platforms cannot be mixed.",
     )
-    safety: Safety = optional_section("Guard settings.")
+    safety: Safety = optional_section("Safety limits and conditions for all faults.")
     calendars: Mapping[str, tuple[BlackoutSection, ...]] = Field(
         default={},
         description="Named blackout windows, referenced by `safety.blackouts` and the label `simian-army/calendar`.",
     )
-    halt: HaltSection = optional_section("Ways to halt the fleet other than `simian halt`.")
+    halt: HaltSection = optional_section(
+        "Halt all faults with a file or ConfigMap, as an alternative to `simian halt`."
+    )
     leader: LeaderSection = optional_section("Leader election.")
     observe: Observe = optional_section("The agent's metrics and health endpoint.")
     notices: tuple[NoticeSection, ...] = Field(default=(), description="Notifications.")
     watchdog: WatchdogSection = optional_section("Where the watchdog stores its records.")
-    monkeys: tuple[MonkeyEntry, ...] = Field(default=(), description="Faults, targets and schedules.")
+    monkeys: tuple[MonkeyEntry, ...] = Field(
+        default=(), description="Monkeys to run, each with its faults, targets and schedule."
+    )
     game_day_objects: GameDayObjects = optional_section("Monkeys and probes available to GameDay objects.")
     immune: Immune = optional_section("Watch the steady state after faults and rollouts, and respond to violations.")
     resilience: ResilienceSection = optional_section("Settings for `simian test` and the `resilience` monkey.")
     console: ConsoleSection = optional_section("The web console.")
     serve: Serve = optional_section("The HTTP API for rollout tools and pipelines.")
     comparisons: Mapping[str, ComparisonSection] = Field(
-        default={}, description="Named release comparisons that the API serves."
+        default={}, description="Named canary comparisons whose verdicts are served by the HTTP API."
     )
 
     def is_dry_run(self, monkey: str) -> bool:
@@ -369,13 +375,13 @@ class Settings(Section):
             if name in names[:number]
         ]
         mistakes += [
-            (f"monkeys[{number}].on", f"{monkey.on} is not in platforms", f"add platforms.{monkey.on}")
+            (f"monkeys[{number}].on", f"the {monkey.on} platform is not configured", f"add platforms.{monkey.on}")
             for number, monkey in enumerate(self.monkeys)
             if monkey.on not in self.platforms.given
         ]
         hint = "add `announced` to the `on` list of a `notices` entry, as in `on: [announced, stuck, halted, judged]`"
         mistakes += [
-            (f"monkeys[{number}].announce", "no entry of `notices` receives announcements", hint)
+            (f"monkeys[{number}].announce", "no notifier is configured to send announcements", hint)
             for number, monkey in enumerate(self.monkeys)
             if monkey.announce and not any(Phase.ANNOUNCED in notice.on for notice in self.notices)
         ]
@@ -402,7 +408,7 @@ class Settings(Section):
     @model_validator(mode="after")
     def _check_reports(self) -> Settings:
         needed = {"observe.policy_reports": self.observe.policy_reports, "safety.policies": self.safety.policies}
-        why, hint = "policy reports require kubernetes", "add platforms.kubernetes, or remove it"
+        why, hint = "policy reports require Kubernetes", "add `platforms.kubernetes`, or remove this key"
         mistakes = [(key, why, hint) for key, value in needed.items() if value and not self.platforms.kubernetes]
         if mistakes:
             raise LocatedError(mistakes)
@@ -413,9 +419,9 @@ class Settings(Section):
         immune, has_steady_state = self.immune, any(monkey.steady_state for monkey in self.monkeys)
         if immune.after_rollout and not (immune.watch or has_steady_state):
             hint = 'add an entry such as watch: [{name: shop, steady_state: [{http: "https://shop.example/health"}]}]'
-            raise LocatedError([("immune", "there is no steady state to watch after a rollout", hint)])
+            raise LocatedError([("immune", "`after_rollout` is set, but no `steady_state` is defined", hint)])
         if immune.after_fault and not has_steady_state:
-            why = "no monkey has a steady state, so there is nothing to watch after a fault"
+            why = "no monkey defines `steady_state`, so there is nothing to watch after a fault"
             hint = "add `steady_state` to a monkey, or remove `after_fault`"
             raise LocatedError([("immune.after_fault", why, hint)])
         if self.immune.after_rollout and not self.platforms.kubernetes:
@@ -437,10 +443,10 @@ class Settings(Section):
         needed, duration = self.leader.shortest(request), self.leader.duration
         mistakes = []
         if duration and duration.total_seconds() < needed:
-            why = f"a request may take up to {request:g}s, and the lease must last longer than that"
+            why = f"the leader lease must outlast the {request:g}s platform request timeout plus the time to renew"
             mistakes.append(("leader.duration", why, f"use {math.ceil(needed)}s or more, or remove the key"))
         if needed > LONGEST_LEASE.total_seconds():
-            why = f"a request may take up to {request:g}s, which would require a lease longer than the one-minute limit"
+            why = f"a request timeout of {request:g}s would require a leader lease longer than the 1m maximum"
             mistakes.append(("platforms", why, "set a shorter timeout for each platform"))
         if not self.platforms.kubernetes or self.platforms.embedded:
             namespaces = (
@@ -450,7 +456,7 @@ class Settings(Section):
             )
             hint = "add `platforms.kubernetes` with a context, or remove this key"
             mistakes += [
-                (f"{section}.namespace", f"{needs} a Kubernetes cluster that is not embedded", hint)
+                (f"{section}.namespace", f"{needs} a real (not embedded) Kubernetes cluster", hint)
                 for section, namespace, needs in namespaces
                 if namespace
             ]

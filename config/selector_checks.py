@@ -23,7 +23,7 @@ KINDS_ON_NODES = (NODE, "pod")
 """The Kubernetes kinds that can be selected by node or zone."""
 
 ROLLED_OUT = ("pod", "deployment", "statefulset")
-"""The kinds of target that belong to a workload whose rollouts are watched."""
+"""The target kinds that support ``schedule.after: rollout``."""
 
 NO_SCOPE = ""
 """The scope of a cluster-scoped target, which has no namespace."""
@@ -36,10 +36,10 @@ def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds)
     possible = list(dict.fromkeys([kind for each in of_faults.values() for kind in each] or needs.kinds))
     unknown = [kind for kind in selected if kind not in possible]
     for kind in unknown:
-        yield f"{section.name} has no targets of kind {kind!r}", suggest_or_list(kind, possible)
+        yield f"monkey {section.name} does not support targets of kind {kind!r}", suggest_or_list(kind, possible)
     for fault, own in of_faults.items():
         if selected and not unknown and not {*own} & {*selected}:
-            yield f"{fault} would have no targets", f"add {' or '.join(own)}"
+            yield f"fault {fault} supports none of the listed kinds", f"add {' or '.join(own)}"
 
 
 def check_selectors(loaded: LoadedConfig, entries: Mapping[str, ConfiguredMonkey], kinds: FaultKinds) -> None:
@@ -56,22 +56,23 @@ def check_selectors(loaded: LoadedConfig, entries: Mapping[str, ConfiguredMonkey
         if not_on_nodes and section.on == PLATFORM:
             key = f"monkeys[{number}].select.{'nodes' if section.select.nodes else 'zones'}"
             hint = "use `labels`, `names` or `namespaces` instead"
-            mistakes.append(loaded.mistake(key, f"a {not_on_nodes[0]} does not run on a node", hint))
+            mistakes.append(loaded.mistake(key, f"{not_on_nodes[0]} targets cannot be selected by node or zone", hint))
         if any(selector.kind == NODE for selector in selectors) and NO_SCOPE not in Scopes(
             (section.select.namespaces,)
         ):
             key = f"monkeys[{number}].select.namespaces"
-            problem = "nodes are not namespaced, so this would select all nodes"
+            problem = "nodes are not namespaced, so `namespaces` would not restrict which nodes are selected"
             hint = "use a separate monkey that selects nodes with `labels`, `names` or `zones`"
             mistakes.append(loaded.mistake(key, problem, hint))
         if section.schedule.after and selectors and not any(selector.kind in ROLLED_OUT for selector in selectors):
             problem = (
-                f"a {selectors[0].kind} does not belong to a Deployment or StatefulSet, so the monkey would never run"
+                f"`after: rollout` would never trigger, because {selectors[0].kind} targets do not belong to a "
+                "Deployment or StatefulSet"
             )
             hint = "use `every`, `cron` or `mtbf`"
             mistakes.append(loaded.mistake(f"monkeys[{number}].schedule.after", problem, hint))
         if section.announce and section.name in entries and not entries[section.name].monkey.needs.faults:
-            problem = f"{section.use} injects no faults, so there is nothing to announce"
+            problem = f"the {section.use} monkey injects no faults, so there is nothing to announce"
             mistakes.append(loaded.mistake(f"monkeys[{number}].announce", problem, "remove it"))
     if mistakes:
         raise ConfigError(mistakes)

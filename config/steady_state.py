@@ -52,7 +52,7 @@ class SteadyStateSection(ProbeSection):
             "A metric, such as `AWS/ApplicationELB/RequestCount`, whose latest value must be between `min` and `max`."
         ),
     )
-    dimensions: Mapping[str, str] = Field(default={}, description="All dimensions of that metric.")
+    dimensions: Mapping[str, str] = Field(default={}, description="All dimensions of the CloudWatch metric.")
     statistic: str = Field(
         default="Average", pattern=r"^\S.*$", description="Per-minute statistic to use, such as `Sum` or `p99`."
     )
@@ -83,8 +83,8 @@ class SteadyStateSection(ProbeSection):
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "How long the probe may keep failing after an instantaneous fault is injected, "
-            "or after a fault with a duration ends. With this setting, the probe never ends a fault early."
+            "Time allowed for the probe to recover, measured from the end of the fault (or from injection, for an "
+            "instantaneous fault). If set, a failing probe does not end the fault early."
         ),
     )
     tolerated: bool = Field(
@@ -113,4 +113,8 @@ class SteadyStateSection(ProbeSection):
         if kind == "http" and self.within and self.within > LONGEST_PAGE:
             yield "within", "must be at most 10s for an http probe", "use a setting such as within: 500ms"
         if self.rate == 1:
-            yield "rate", "1 request per second is too slow to detect 3 failures within 2 s", "use 2 or more, or 0"
+            yield (
+                "rate",
+                "1 request per second is too low to reach the probe's failure threshold of 3 failures within 2 s",
+                "use at least 2, or 0 to disable high-rate probing",
+            )

@@ -12,13 +12,13 @@ from simian_army.config.model import AfterValidator, LocatedError
 WRITE = "use a name such as Europe/Berlin"
 _OFFSET = re.compile(r"(?:UTC|GMT)?[+-]\d{1,2}(?::?\d{2})?", re.IGNORECASE)
 NOWHERE = {
-    "localtime": "the local time zone of whichever machine reads it",
+    "localtime": "an alias for the host's local time zone",
     "posixrules": "a file of default daylight saving rules",
     "Factory": "the placeholder for an unconfigured time zone",
-    "posix": "a duplicate of the time zone database",
+    "posix": "an entry in a duplicate copy of the time zone database",
     "right": "a variant that counts leap seconds",
 }
-"""Name prefixes of the entries in many systems' time zone databases that are not locations."""
+"""Time zone database entries that are not geographic zones. Each maps to a description for the error message."""
 
 
 def _check_zone(value: str) -> str:

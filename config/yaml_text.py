@@ -16,20 +16,20 @@ from simian_army.core.text import decode
 LARGEST = 1 << 20
 """The maximum file size in bytes."""
 
-HOW_TO_WRITE = "create one with `simian init -c FILE`, or pass an existing one with -c FILE"
+HOW_TO_WRITE = "create a configuration with `simian init -c FILE`, or pass an existing one with -c FILE"
 """Advice for a missing or empty configuration."""
 
 DEEPEST = 50
 """The maximum nesting depth of sections and lists. A real configuration has fewer than ten levels."""
 
 MOST_VALUES = 50_000
-"""The maximum number of keys and values in a file. Parsing many more would take half a minute."""
+"""The maximum number of keys and values in a file. Without this limit, parsing could take half a minute."""
 
 Lines = dict[str, int]
 
 
 class _Loader(yaml.SafeLoader):
-    """A YAML loader with JSON's types: ``on`` and ``22:00`` are strings, and tags are rejected."""
+    """A YAML loader that produces only JSON types and rejects tags. ``on`` and ``22:00`` are read as strings."""
 
     depth = count = 0
 
@@ -43,7 +43,7 @@ class _Loader(yaml.SafeLoader):
         if getattr(event, "tag", None):
             raise yaml.MarkedYAMLError(problem="tags (!name) are not supported", problem_mark=event.start_mark)
         if self.depth > DEEPEST:
-            raise yaml.MarkedYAMLError(problem="lists or sections are nested too deeply", problem_mark=event.start_mark)
+            raise yaml.MarkedYAMLError(problem="lists or mappings are nested too deeply", problem_mark=event.start_mark)
         self.count += 1
         if self.count > MOST_VALUES:
             problem = f"the file is too large (more than {MOST_VALUES} keys and values)"
@@ -62,13 +62,13 @@ _Loader.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile(r"^(?:true|fa
 _Loader.add_implicit_resolver("tag:yaml.org,2002:int", re.compile(r"^-?(?:0|[1-9][0-9]{0,17})$"), list("-0123456789"))
 _Loader.add_implicit_resolver("tag:yaml.org,2002:float", re.compile(r"^-?[0-9]{1,18}\.[0-9]+$"), list("-0123456789"))
 
-_QUOTED = "quote any text that begins with any of these characters: * & ! % @ `"
+_QUOTED = "quote strings that begin with one of these characters: * & ! % @ `"
 _COLON = "write keys and values as KEY: VALUE, with a space after the colon"
 _FIXES = (
     (r"'\t'", "use spaces, not tabs"),
     ("'`'", "remove the Markdown code fence (```), or put the text in quotes"),
     ("end of stream", "a quote is opened here and never closed"),
-    ("stream end", "a bracket is opened here and never closed, or text that begins with ! is not quoted"),
+    ("stream end", "check for an unclosed bracket, or an unquoted string that begins with !"),
     ("cannot start any token", _QUOTED),
     ("undefined alias", _QUOTED),
     ("tags", _QUOTED),
@@ -76,7 +76,7 @@ _FIXES = (
     ("alphabetic or numeric", _QUOTED),
     ("expected ':'", _COLON),
     ("<document start>", _COLON),
-    ("mapping values", "quote any text that contains a colon, or add the missing colon or space on the line above"),
+    ("mapping values", "quote strings that contain a colon, or check the previous line for a missing colon or space"),
     ("another document", "keep only one YAML document in the file (--- starts a new document)"),
     ("block end", "indent this line to match the lines around it"),
 )
@@ -100,11 +100,11 @@ def read(path: Path, how_to_write: str = HOW_TO_WRITE) -> str:
     """
     try:
         if path.stat().st_size > LARGEST:
-            problem = f"the file is larger than {LARGEST // 1024} KiB, the limit for a configuration: check the path"
+            problem = f"the file exceeds the {LARGEST // 1024} KiB size limit: check that this is the right file"
             raise _error(path, 0, problem)
         return decode(path.read_bytes())
     except FileNotFoundError as error:
-        raise _error(path, 0, "there is no such file", how_to_write) from error
+        raise _error(path, 0, "no such file", how_to_write) from error
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
         raise _error(path, line, "not UTF-8 text", "save the file as UTF-8") from error
@@ -141,7 +141,7 @@ def read_keys(path: Path, how_to_write: str = HOW_TO_WRITE) -> tuple[dict[str, A
     text = read(path, how_to_write)
     values, lines = parse(path, text, how_to_write)
     if not isinstance(values, dict):
-        raise _error(path, 1, "the file must contain keys and values", how_to_write)
+        raise _error(path, 1, "the file must contain a YAML mapping", how_to_write)
     return values, lines, text
 
 
@@ -188,14 +188,14 @@ class _Reader:
         if _NO_TEXT.search(node.value):
             self._refuse(node, where, "contains a control character", "remove the escape sequence")
         if node.style is None and node.value[:1] in _TYPOGRAPHIC_QUOTES:
-            problem = f"{node.value[0]} is not a YAML quotation mark, so it would become part of the text"
+            problem = f"{node.value[0]} is not a YAML quotation mark, so it would become part of the value"
             self._refuse(node, where, problem, 'use straight quotes (")')
 
     def _read_keys(self, node: yaml.MappingNode, where: str) -> None:
         known = set[str]()
         for key, value in node.value:
             if not isinstance(key, yaml.ScalarNode):
-                self._refuse(key, where, "a key must be a plain string", "quote any text that begins with { or [")
+                self._refuse(key, where, "a key must be a plain string", "quote strings that begin with { or [")
                 continue
             if not key.value.isprintable():
                 self._refuse(key, where, "a key must be a plain string", "remove the invisible character from the key")

@@ -38,8 +38,8 @@ class ChaosMonkey:
         params: parameters of the fault.
         faults: several faults to choose from, each `{fault: NAME, weight: N, params: {...}}`; the default weight is 1.
             Each target gets one of the faults that apply to it, chosen in proportion to the weights.
-        mode: how many targets: `{fixed: N}`, `{fixed-percent: P}` or `{random-max-percent: P}` (0 to P percent) of the
-            eligible ones, rounded down, `all`, or `one-per-group`.
+        mode: how many eligible targets to select: `all`, `one-per-group`, `{fixed: N}`, `{fixed-percent: P}` or
+            `{random-max-percent: P}` (0 to P percent). Counts are rounded down.
         labels: set to `kube-monkey` to take the frequency and the number of pods from each workload's kube-monkey
             labels.
 
@@ -90,7 +90,7 @@ class ChaosMonkey:
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
         """Return the fault rate that the group's kube-monkey labels request.
 
-        If the labels are missing or invalid, return the reason why the group gets no faults. Return None if the monkey
+        If the labels are missing or invalid, return the reason why the group is skipped. Return None if the monkey
         is not configured to read labels.
         """
         if not self._labels:

@@ -20,11 +20,14 @@ FIELDS = (*PATCHES, "components", "replicas", "replacements", "transformers")
 """The kustomization fields that modify objects. A file listed in one of them is not a complete manifest."""
 
 NAMED = 4
-"""The maximum number of directories to name; the rest are only counted."""
+"""The maximum number of directories to list in a message. The rest are shown as a count."""
 
 
 class Changes(Value):
-    """The kustomize patch files that were found, and a description of any kustomizations that modify objects."""
+    """The changes that kustomize would apply, which cannot be checked without rendering the manifests.
+
+    ``patches`` holds the paths of the patch files to skip. ``sentence`` tells the user how to check the changes.
+    """
 
     patches: frozenset[str] = frozenset()
     sentence: str = ""
@@ -44,7 +47,7 @@ def find_changes(files: Sequence[str]) -> Changes:
         return Changes(frozenset(patches))
     folder = quote(changing[0]) if len(changing) == 1 else "FOLDER"
     command = f"to check them, run `kubectl kustomize {folder} | simian conform -f -`"
-    return Changes(frozenset(patches), f"the changes that kustomize makes for {join_first(changing, NAMED)}; {command}")
+    return Changes(frozenset(patches), f"the kustomize changes in {join_first(changing, NAMED)}; {command}")
 
 
 def _read(file: Path) -> dict[str, Any]:

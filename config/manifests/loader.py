@@ -30,7 +30,7 @@ def _wrong_tag(node: yaml.Node) -> yaml.MarkedYAMLError:
 
 
 class ManifestLoader(_Loader):  # type: ignore[misc]
-    """Loads YAML as the JSON that kubectl would send. Keys, dates, times and versions such as 1.2.3 are strings."""
+    """A YAML loader that infers types as kubectl does. Keys, dates, times and versions such as 1.2.3 stay strings."""
 
     yaml_implicit_resolvers: dict[str, Any] = {}  # noqa: RUF012 - PyYAML declares it this way
     bool_values = {**_Loader.bool_values, "y": True, "n": False}  # noqa: RUF012

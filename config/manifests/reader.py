@@ -65,7 +65,7 @@ def read_manifests(paths: Sequence[str]) -> Manifests:
     A Kubernetes List is replaced by its items.
 
     Raises:
-        UsageError: there is no such file or folder, or a folder has no manifests.
+        UsageError: a path does not exist, or a directory contains no manifests.
     """
     objects: list[Manifest] = []
     mistakes: list[Mistake] = []
@@ -79,7 +79,7 @@ def read_manifests(paths: Sequence[str]) -> Manifests:
         if len(objects) + len(mistakes) > before:
             gaps += [changes.sentence] if changes.sentence else []
         else:  # checking nothing must not look like a clean result
-            hint = "did the command before the pipe fail?" if path == STDIN else ""
+            hint = "check that the previous command in the pipeline succeeded" if path == STDIN else ""
             hint = f"this check does not cover {changes.sentence}" if changes.sentence else hint
             mistakes.append(Mistake(path, 0, "", "no Kubernetes objects found", hint))
     return Manifests(objects, mistakes, gaps)
@@ -90,7 +90,7 @@ def _files(path: str) -> Sequence[str]:
     if path == STDIN or place.is_file():
         return (path,)
     if not place.is_dir():
-        raise UsageError(f"{path}: no such file or folder")
+        raise UsageError(f"{path}: no such file or directory")
     found = sorted(str(file) for file in place.rglob("*") if file.suffix.lower() in ENDINGS and file.is_file())
     if not found:
         raise UsageError(f"{path}: the directory contains no manifest files ({', '.join(ENDINGS)})")

@@ -19,7 +19,7 @@ MEMBER = "aws:autoscaling:groupName"
 OPT_IN = "simian-army/chaos"
 
 GRACE = 300
-"""The minimum health check grace period to suggest, in seconds. A group's longer period is left unchanged."""
+"""The minimum health check grace period to suggest, in seconds. If a group already has a longer one, it is kept."""
 
 
 def check_group_zones(target: Target) -> Problem | None:
@@ -35,14 +35,14 @@ def check_group_zones(target: Target) -> Problem | None:
 
 
 def check_balancer_zones(target: Target) -> Problem | None:
-    """Report zones that a group uses but its load balancer does not, so instances there get no requests."""
+    """Report a group with zones that receive no traffic because they are not enabled on its load balancer."""
     balancer = _texts(target, "balancerZones")
     without = sorted(set(_texts(target, "AvailabilityZones")) - set(balancer))
     if not balancer or not without:
         return None
     return Problem(
-        f"the group's load balancer is not in {', '.join(without)}, so instances there receive no requests; add a "
-        "subnet in that zone to the load balancer (the command replaces the whole list of subnets)",
+        f"the group's load balancer is not enabled in {', '.join(without)}, so instances there receive no traffic; add "
+        "a subnet for each missing zone (set-subnets replaces the list, so include the existing subnets)",
         aws(
             "elbv2 set-subnets --load-balancer-arn ARN --subnets EXISTING_SUBNETS NEW_SUBNET --region {}",
             _region(target),
@@ -71,7 +71,7 @@ def check_group_health(target: Target) -> Problem | None:
     if not isinstance(grace, int) or grace < GRACE:
         options += f" --health-check-grace-period {GRACE}"
     return Problem(
-        "the group does not replace instances that fail only the load balancer's health check; "
+        "the group ignores load balancer health checks, so instances that fail them are not replaced; "
         f"wait until the load balancer reports all instances healthy, then set HealthCheckType: {wanted}",
         _scaling(target, "update-auto-scaling-group", options, wanted),
     )
@@ -121,14 +121,16 @@ class ExpectedInstance(Value):
         age = target.facts.get("ageDays")
         if not self.max_age or not isinstance(age, int) or age <= self.max_age:
             return None
-        found = f"the instance was launched {age} days ago, and the limit is {self.max_age} days"
+        found = f"the instance was launched {age} days ago, which exceeds the maximum age of {self.max_age} days"
         group = target.labels.get(MEMBER)
         if not group:
             return Problem(f"{found}; replace it with a new one")
         # Launch the replacement first; otherwise a single-instance group would briefly have none.
         healthy = "--preferences MinHealthyPercentage=100,MaxHealthyPercentage=110"
         refresh = f"autoscaling start-instance-refresh --auto-scaling-group-name {{}} {healthy} --region {{}}"
-        return Problem(f"{found}; start an instance refresh of its group", aws(refresh, group, _region(target)))
+        return Problem(
+            f"{found}; start an instance refresh on its Auto Scaling group", aws(refresh, group, _region(target))
+        )
 
     def check_tags(self, target: Target) -> Problem | None:
         """Report an instance that lacks a required tag."""
@@ -151,7 +153,7 @@ class ExpectedInstance(Value):
         if not missing:
             return None
         return Problem(
-            f"the instance is not in the security group {', '.join(missing)}; add the instance to it",
+            f"the instance is missing required security groups: {', '.join(missing)}; attach them",
             _add_security_groups(target, missing),
         )
 
@@ -159,8 +161,7 @@ class ExpectedInstance(Value):
 def _add_security_groups(target: Target, missing: Sequence[str]) -> str:
     """Return the command that adds security groups to an instance's primary network interface.
 
-    The command targets the interface because AWS can modify an instance's security groups directly only if the instance
-    has a single interface.
+    The command modifies the interface, because the instance-level command fails on instances with multiple interfaces.
     """
     interfaces = target.facts.get("NetworkInterfaces")
     listed = interfaces if isinstance(interfaces, list) else []
@@ -210,7 +211,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         instance(
             "instance-age",
             "info",
-            "The instance is old, so there is no evidence that a new one would start.",
+            "The instance was launched long ago, so a replacement might fail to start.",
             expected.check_age,
             facts=("ageDays",),
         ),
@@ -283,7 +284,7 @@ def check_template_targets(target: Target) -> Problem | None:
 _template = partial(Rule, kinds=("experiment-template",), platform="aws", for_kind="experiment-template")
 
 TEMPLATE_RULES = (
-    _template("template-stop-condition", "warning", "No alarm stops the template's experiments.", check_stop_condition),
+    _template("template-stop-condition", "warning", "The template has no stop condition.", check_stop_condition),
     _template(
         "template-targets",
         "warning",
