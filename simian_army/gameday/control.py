@@ -41,8 +41,8 @@ class Offer(Value):
 class OrderRequest(Value):
     """A command for a game day, before it is validated against the game day's state.
 
-    ``seen`` is the version of that state (``turn``) that the sender last saw, and ``number`` is the number of the step
-    that the command is meant for. In either field, 0 matches any value.
+    Two fields protect against stale commands: ``seen`` is the state version (``turn``) that the sender last saw, and
+    ``number`` is the step that the command is meant for. Set either to 0 to skip that check.
     """
 
     order: str
@@ -76,7 +76,7 @@ def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequ
     def event_for(day: GameDayProgress) -> OrderData:
         offer = next((offer for offer in offers(day) if offer.order == order), None)
         if request.seen not in (0, day.turn) and order not in (PAUSE, STOP):
-            raise Refused(f"{day.id} has changed in the meantime, so nothing was done: {state_text(day)}")
+            raise Refused(f"{day.id} has changed state, so the command was not applied: {state_text(day)}")
         if offer is None:
             raise Refused(f"{day.id} cannot {'continue' if order == GO_ON else order} now: {state_text(day)}")
         if offer.number and request.number not in (0, offer.number):
@@ -90,19 +90,19 @@ def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequ
 
 
 def state_text(day: GameDayProgress) -> str:
-    """Describe a game day's state, such as ``it is waiting before step 2 (paused by ann)``."""
+    """Describe a game day's state, such as ``the game day is waiting before step 2 (paused by ann)``."""
     if day.result:
-        return "it has ended"
+        return "the game day has ended"
     if day.stopped:
-        return f"{day.stopped.by} has stopped it"
+        return f"{day.stopped.by} has stopped the game day"
     if day.dry_run:
-        return "it is a dry run, which does not wait"
+        return "this is a dry run, which never pauses between steps"
     if day.wait and day.next_step:
-        return f"it is waiting before step {day.next_step} ({day.wait.why})"
+        return f"the game day is waiting before step {day.next_step} ({day.wait.why})"
     if day.current and day.step(day.current).is_running:
-        then = f", then the game day waits ({day.held_because})" if day.held_because else ""
+        then = f", after which the game day will wait ({day.held_because})" if day.held_because else ""
         return f"step {day.current} is running{then if day.next_step else ', and is the last step'}"
-    return f"step {day.next_step} is next" if day.next_step else "its last step has ended"
+    return f"step {day.next_step} is next" if day.next_step else "the last step has ended"
 
 
 def _while_waiting(day: GameDayProgress, wait: Waiting) -> Iterator[Offer]:

@@ -13,10 +13,10 @@ from simian_army.results.game_days import HALTED
 
 
 class HaltHistory(Struct):
-    """The halts in the ledger, as of the last ``update``.
+    """Tracks the halts (emergency stops) recorded in the ledger. Call ``update`` to read new ones.
 
-    ``_in_force`` is keyed by source and scope. ``_latest`` is the last fleet-wide halt and its row, and ``_read`` is
-    the last row that was read.
+    ``_in_force`` holds the active halts, keyed by source and scope. ``_latest`` is the most recent fleet-wide halt with
+    its ledger row, and ``_read`` is the last row that was read.
     """
 
     ledger: Ledger

@@ -52,9 +52,9 @@ class DayOptions(Value):
 
 
 class RunnerDependencies(Value):
-    """Factories for a game day's step executor (given its log) and for its steady-state monitors.
+    """The factories that create a game day's step executor and steady-state monitors.
 
-    ``not_reverted`` counts the faults that are still active once these dependencies are closed.
+    ``not_reverted`` returns the number of faults that are still active. It is called after the dependencies are closed.
     """
 
     executor: Callable[[GameDayLog], StepExecutor]
@@ -63,7 +63,10 @@ class RunnerDependencies(Value):
 
 
 OpenDependencies: TypeAlias = Callable[[int | None], AbstractContextManager[RunnerDependencies]]
-"""Opens a runner's dependencies, given the number of the first step, or None when resuming a game day."""
+"""A function that returns a context manager for ``RunnerDependencies``.
+
+Its argument is the number of the first step, or None when resuming a game day.
+"""
 
 
 class DayLeader(Value):
@@ -77,7 +80,8 @@ class DayLeader(Value):
     ) -> Result:
         """Run a game day to completion, or resume one that a crash interrupted. May be called from any thread.
 
-        Setting ``stop`` ends the game day as Ctrl-C does. Do not share this event, because the stop command sets it.
+        Setting the ``stop`` event ends the game day, as Ctrl-C does. A stop command also sets the event, so each game
+        day needs its own.
 
         Raises:
             AlreadyLed: another process is leading the game day, or has taken it over.
@@ -98,7 +102,11 @@ class DayLeader(Value):
             with open_dependencies(first) as dependencies:
                 if unfinished and not goes_on:
                     option = "--restart" if options.restart else f"--from {options.from_step}"
-                    self.give_up(unfinished.id, dependencies.executor, f"abandoned: started again with {option}")
+                    self.give_up(
+                        unfinished.id,
+                        dependencies.executor,
+                        f"abandoned because the game day was restarted with {option}",
+                    )
                 day = log.resume(goes_on, plan, lock) if goes_on else log.start(plan, options.from_step or 1, lock)
                 options.on_begin(day.id)
                 with _obeying_stop(log, day, stop):
@@ -124,8 +132,8 @@ def _refuse_to_ask_nobody(plan: GameDayPlan, first: int) -> None:
     asking = [number for number in range(first, len(plan.steps)) if plan.steps[number - 1].ask]
     if asking:
         raise UsageError(
-            f"step {asking[0]} of {plan.file} has `pause: ask`, which requires a terminal or a --wait longer than "
-            f"0s, so nothing was started. Add --wait 10m to wait up to 10 minutes for `{simian('day continue')}` from "
+            f"step {asking[0]} of {plan.file} has `pause: ask`, which requires a terminal or a non-zero --wait. "
+            f"Nothing was started. Add --wait 10m to wait up to 10 minutes for `{simian('day continue')}` from "
             "another terminal"
         )
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from simian_army.gameday.progress import GameDayProgress
 
 RENEW_EVERY, LOCK_LASTS = 2.0, 30.0
-"""Seconds between renewals of a PostgreSQL lock, and seconds until the server releases an unrenewed one."""
+"""The renewal interval and expiry time of a PostgreSQL lock, in seconds."""
 
 
 class DayLocks(Value):
@@ -39,7 +39,7 @@ class DayLocks(Value):
     def keep(self, name: str) -> Iterator[DayStartData | None]:
         """Hold the named lock. Yield the lock details to record in the ledger, or None if another process holds it.
 
-        If locking is unavailable, other processes cannot see that this process is running.
+        A locking error is ignored, but other processes may then be unable to detect that this one is running.
         """
         file, is_shared = self._file_lock(name), False
         with ExitStack() as releasing:

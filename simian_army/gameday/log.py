@@ -269,7 +269,7 @@ class GameDayLog(Value):
     def record_bad_outcome(self, run: str, target: str, why: str) -> None:
         """Record a failed result for the fault that ``run`` injected into the target whose ID is ``target``.
 
-        The target's group receives no more faults until the run has been analysed.
+        The target's group, such as its Deployment, receives no more faults until the run has been analysed.
         """
         intent = next(event for event in self.ledger.query(run=run, phase=Phase.INTENDED) if event.target == target)
         fault, _ = fault_of(intent)

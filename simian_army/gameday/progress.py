@@ -29,7 +29,7 @@ from simian_army.results.game_days import DONE, SKIPPED
 
 DAY_STARTED, STEP_STARTED, ALL_INJECTED, STEP_ENDED, DAY_ENDED = "begun", "step", "fired", "ended", "over"
 WAITS, ORDERED, NOTED = "waits", "order", "note"
-"""The stored kinds of game day events. Resuming an interrupted day records another start."""
+"""The game day event types, as stored in the ledger. Resuming a game day records ``DAY_STARTED`` again."""
 
 PAUSE, GO_ON, SKIP, REPEAT, STOP = ORDERS = ("pause", "go-on", "skip", "repeat", "stop")
 """The commands that a game day accepts."""
@@ -110,7 +110,7 @@ class GameDayProgress(Struct):
     - ``current``: the step that started last. ``wait``: why the next one has not started.
     - ``held_because``: why the next step is waiting for a command even though the plan does not require one.
     - ``is_released``: the command that the next step was waiting for has been given.
-    - ``turn``: the ledger row of the last state change that affects commands. It is used to detect stale commands.
+    - ``turn``: a state version, used to detect stale commands. It is the ledger row of the last relevant state change.
     - ``led_since``: the ledger row at which the leader took over.
     - ``released_at``: the ledger row at which a person last allowed the game day to proceed.
     """

@@ -117,7 +117,7 @@ def _without_problem(steps: RunningSteps) -> Ending:
     done = [step for _, step in sorted(day.steps.items()) if step.state == DONE]
     dry = [] if day.dry_run else [step.number for step in done if steps.record(step).would_be_injected]
     passed = len(done) - len(dry)
-    besides = "; ".join([*_interventions(day), *(f"step {number} used a dry-run monkey" for number in dry)])
+    besides = "; ".join([*_interventions(day), *(f"step {number} ran in dry-run mode" for number in dry)])
     if not passed:
         return (
             (ONLY_DRY, f"no fault was injected: {besides}")

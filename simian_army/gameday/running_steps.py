@@ -49,7 +49,7 @@ Ending: TypeAlias = tuple[str, str]
 """The state in which a step or a game day ends, and the reason."""
 
 SteadyStates: TypeAlias = Callable[[str, int], SteadyStateMonitor | None]
-"""Returns the steady-state monitor, if any, given a game day's id and a step number (or `DAY`)."""
+"""A factory that takes a game day ID and a step number (or `DAY`), and returns a steady-state monitor or None."""
 
 
 class StepExecutor(Protocol):
@@ -159,7 +159,7 @@ class RunningSteps(Struct):
             return self.start(number)
         # A step with a steady state must restart, because no probes ran during the interruption.
         if self.day.skipped_by(number) or not (self.record(progress).cut_short or has_steady_state):
-            self.log.note(self.day, f"waiting for step {number}, which started before the interruption, to finish")
+            self.log.note(self.day, f"resumed with step {number} still in progress; waiting for it to finish")
             self.running.append(number)
             return None
         if left := self.revert("the step is restarting", progress):
@@ -340,7 +340,7 @@ class RunningSteps(Struct):
     def _excuse(self, found: Result, record: RunRecord, skipped_by: str, halt: str) -> str:
         """Return SKIPPED or HALTED if a skip or halt explains why a step did not go as expected; otherwise empty.
 
-        A step that failed is never excused.
+        A failed step keeps its result, even if it was also skipped or halted.
         """
         if found.state == DONE or found.word == "failed":
             return ""

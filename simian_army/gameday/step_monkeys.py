@@ -37,7 +37,9 @@ def entry_for_step(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
     if step.hold is None:
         return entry
     if step.hold > entry.hold:
-        raise UsageError(f"monkey {entry.name} has a hold of {entry.hold}: a step can shorten it, but not extend it")
+        raise UsageError(
+            f"the step's `hold` (fault duration) must not exceed that of monkey {entry.name} ({entry.hold})"
+        )
     return replace(entry, hold=step.hold)
 
 

@@ -75,8 +75,8 @@ def step_of(data: Mapping[str, Any]) -> Step:
 class GameDayPlan(Value):
     """A complete game day. ``digest`` is the SHA-256 of its file.
 
-    A plan that does not come from a file has a ``key``, which the ledger accepts only once. For such a plan, ``file``
-    is a display name.
+    A plan from a GameDay object has a unique ledger ``key``, which prevents it from starting twice. For such a plan,
+    ``file`` is only a display name.
     """
 
     name: str

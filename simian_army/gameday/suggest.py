@@ -50,13 +50,19 @@ KINDS = ("deployment", "statefulset")
 POD_SPEC, POD_LABELS = "spec.template.spec", "spec.template.metadata.labels"
 
 TEMPORARY = frozenset({HaltGuard.name, RecoveryGuard.name, StuckGuard.name, DRY_RUN})
-"""Guards whose denials are likely to be over by the game day. Denials that advise waiting are also temporary."""
+"""Guards whose denials are temporary, and will probably no longer apply when the game day runs.
+
+A denial from any other guard also counts as temporary if its suggested fix is to wait.
+"""
 
 PROTECTS = QuorumGuard.name
-"""The guard whose denials are worth demonstrating in a step. The budget may deny the same fault."""
+"""If this guard denies a fault, the fault can still be suggested, as a step that expects the denial.
+
+Such a step shows that the workload is protected. ``budget`` is the only other guard that may also deny it.
+"""
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")
-"""Faults whose expected denial always gets a step, because that denial keeps drains from causing an outage.
+"""Faults that are suggested even if the quorum guard denies them, to show that the guard prevents an outage.
 
 Other denied faults are added only to reach ``FEWEST_STEPS``.
 """
@@ -95,7 +101,7 @@ def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldo
     if not steps:
         reason = next((f": {reason}" for reason in left_out.values()), "")
         why = simian("why {}", f"{workload.scope}/{workload.name}")
-        advice = f"; `{why}` shows what to change" if workload.platform == KUBERNETES else ""
+        advice = f"; run `{why}` to see what to change" if workload.platform == KUBERNETES else ""
         raise Refused(f"the guards would deny every fault on {workload}{reason}{advice}")
     order = [suggested.step.fault for suggested in possible]
     steps.sort(key=lambda suggested: order.index(suggested.step.fault))
@@ -224,7 +230,7 @@ class _Answers(Value):
         advice = f"; {fix.text}" if fix and fix.text else ""
         if fix and fix.change == "command":
             advice = f"; run `{fix.value}`"
-        return f"This step cannot run at the moment: {temporary.reason}{advice}."
+        return f"At least one step cannot run at the moment: {temporary.reason}{advice}."
 
 
 def _entry(monkeys: Monkeys, step: Step, scope: str) -> ConfiguredMonkey:
@@ -266,7 +272,9 @@ def _by_monkey(suggested: SuggestedStep, answer: MonkeyAnswer | None) -> Suggest
     if answer is None or denials([verdict for verdict in answer.verdicts if not _is_temporary(verdict)]):
         return suggested
     step = replace(suggested.step, monkey=answer.entry, hold=None)
-    return SuggestedStep(step, f"{suggested.reason} The monkey {answer.entry} also measures its own steady state.")
+    return SuggestedStep(
+        step, f"{suggested.reason} The monkey {answer.entry} runs this step with its own steady-state probes."
+    )
 
 
 # --- pauses and explanations
@@ -288,7 +296,7 @@ def _with_pauses(steps: Sequence[SuggestedStep], cooldown: object) -> tuple[list
         ], ""
     first = next((each for each in steps if each.step.expect == INJECTED), None)
     note = (
-        "`safety.budget.cooldown` allows only the first fault, so the later steps accept a denial (`expect: any`). "
+        "`safety.budget.cooldown` would deny every fault after the first, so the later steps have `expect: any`. "
         "To run them all, set the cooldown to 0s and remove the `expect` lines. "
     )
     return [

@@ -56,7 +56,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
     named = str(target)
     if target.kind == "task":
         step = Step("A task stops", fault="task-stop", target=_any_member(target))
-        yield step, "Tasks are stopped in every deployment, and when AWS retires the underlying infrastructure."
+        yield step, "ECS stops tasks during every deployment, and when AWS retires the underlying infrastructure."
     elif target.kind == "instance" and "/AutoScalingGroup/" in target.group:
         step = Step("An instance is lost", fault="instance-terminate", target=_any_member(target))
         yield (

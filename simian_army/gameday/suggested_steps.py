@@ -28,7 +28,7 @@ IMPORTANCE = (
     *("zone-outage", "rollout-restart", "pod-delete"),
     *("db-failover", "task-stop", "instance-terminate", "instance-stop", "zone-shift", "fis"),
 )
-"""Faults in priority order, used when there are too many steps for one day."""
+"""Fault kinds, most important first. The order decides which steps to keep if a game day would have too many."""
 
 WIDTH = 100
 _PLAIN = re.compile(r"[\w./ -]+", re.ASCII)  # strings that need no quotes in YAML
@@ -65,7 +65,7 @@ def find_readable(platform: Platform, selector: Selector) -> Sequence[Target]:
     try:
         return platform.find(selector)
     except PlatformError as error:
-        warn("cannot read this kind of target, so no steps are suggested for it", about=selector.kind, why=str(error))
+        warn("cannot list targets of this kind; skipping the related steps", about=selector.kind, why=str(error))
         return ()
 
 
@@ -107,7 +107,7 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
         ),
         (
             config,
-            _held("A setting is empty", "config-fault", f"configmap {scope}/{config}", key=key),
+            _held("A ConfigMap value is empty", "config-fault", f"configmap {scope}/{config}", key=key),
             f"The workload uses the ConfigMap {config}, and should either tolerate an invalid value or raise an alert.",
         ),
         (
@@ -167,7 +167,7 @@ def write_suggestion(suggestion: Suggestion) -> str:
     lines = [
         *_comment(
             f"A game day for {workload if about.platform == 'aws' else about}. "
-            f"The keys are explained in {manual_page('guides/game-days.md')}"
+            f"For the file format, see {manual_page('guides/game-days.md')}"
         ),
         *_comment(suggestion.note),
         f"name: {json.dumps(f'{workload} survives small and large failures')}",
@@ -177,7 +177,7 @@ def write_suggestion(suggestion: Suggestion) -> str:
     for suggested in suggestion.steps:
         lines += [*_comment(suggested.reason, "  "), *_step(suggested.step)]
     if suggestion.left_out:
-        lines += ["", *_comment("Omitted because guards would deny them:")]
+        lines += ["", *_comment("These faults were omitted because guards would deny them:")]
         lines += [line for kind, why in suggestion.left_out.items() for line in _comment(f"- {kind}: {why}", more="  ")]
     return "\n".join(lines) + "\n"
 
@@ -185,7 +185,7 @@ def write_suggestion(suggestion: Suggestion) -> str:
 def _steady_state(suggestion: Suggestion) -> list[str]:
     about = suggestion.workload
     if about.platform == "aws":
-        advice = "Without a steady state, this game day checks only recovery in AWS. To check your clients too, add:"
+        advice = "This game day checks only that the AWS resources recover. To check your application too, add:"
         return [*_comment(advice), "# steady_state: [{http: YOUR-HEALTH-PAGE, recovers_within: 2m}]"]
     probe = f"{{workload: {about.scope}/{about.name}, within: {_duration(suggestion.within)}}}"
     return ["steady_state:", f"  - {probe}  # the workload must recover within this time after each fault"]
@@ -203,7 +203,7 @@ def _step(step: Step) -> Iterator[str]:
     if step.hold:
         yield f"    hold: {_duration(step.hold)}"
     if step.pause:
-        yield f"    pause: {_duration(step.pause)}  # as long as safety.budget.cooldown"
+        yield f"    pause: {_duration(step.pause)}  # matches safety.budget.cooldown"
     if step.expect != INJECTED:
         yield f"    expect: {EXPECTATIONS.get(step.expect, step.expect)}"
 

@@ -77,7 +77,7 @@ class Waiter(Struct):
         if halt := self._halt():
             if in_force := self.steps.halts.in_force(day):
                 return FOR_RESUME, Reason(Code.HALTED, str(in_force), scope=in_force.scope)
-            return FOR_PERSON, Reason(Code.OTHER, f"the halt by {halt.author} was lifted")
+            return FOR_PERSON, Reason(Code.OTHER, f"the halt set by {halt.author} was lifted")
         if day.is_released:
             return None
         return (FOR_PERSON, Reason(Code.ON_HOLD, day.held_because)) if day.held_because else self._planned_reason()
@@ -100,7 +100,7 @@ class Waiter(Struct):
 
     def _when(self, what: str) -> str:
         coming = self.steps.day.next_step
-        return f"in the pause after step {coming - 1}" if what == FOR_TIME else f"before step {coming}"
+        return f"during the pause after step {coming - 1}" if what == FOR_TIME else f"before step {coming}"
 
     def _look_around(self) -> Ending | None:
         """Do the periodic work during a wait: read commands, and check steady states and overlapping steps."""

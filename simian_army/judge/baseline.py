@@ -66,7 +66,9 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
     usual_length = independent_length([difference(metric, value, usual) for value in unaffected])
     problem = ""
     if rules.planned // length < needed:
-        problem = f"changes too slowly to be judged in {rules.planned} samples; plan at least {needed * length}"
+        problem = (
+            f"the metric varies too slowly to judge from {rules.planned} samples; at least {needed * length} are needed"
+        )
     elif abs(typical) > (allowed := margin(metric) / 2):
         means = [difference(metric, a, u) for a, u in paired_means(affected, unaffected, length)]
         found = interval([value for value in means if value is not None], 0, error=CHANCE)

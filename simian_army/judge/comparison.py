@@ -112,7 +112,7 @@ class RunComparison(Struct):
             groups = self._groups(targets)
             if not groups[1].names:
                 self.fine = None
-                self.detail = "the fault affects the whole group: set a control group in `judge.control`"
+                self.detail = "no unaffected members are left to compare with: set a control group in `judge.control`"
             elif stage == "before":
                 self._check_before(groups, now)
             elif stage == "during":

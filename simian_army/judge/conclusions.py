@@ -29,10 +29,13 @@ FALSE_FAILS = 0.005
 """The accepted probability that any of the metrics fails the comparison by chance."""
 
 CAUTION = 2.0
-"""The number of standard errors added to a metric's estimated autocorrelation."""
+"""The safety margin added to a metric's estimated autocorrelation, in standard errors."""
 
 ENDED, ENDED_SHARE = 4, 0.05
-"""Data has stopped if at least this number and fraction of the latest samples are missing. Fewer may just be late."""
+"""The minimum count and fraction of trailing samples that must be missing for a series to count as ended.
+
+A shorter gap may only mean that the data is delayed.
+"""
 
 Pairs: TypeAlias = Sequence[tuple[float, float]]
 """Pairs of simultaneous values: one from the affected members and one from the unaffected members."""
@@ -71,7 +74,7 @@ def conclude_metric(
     pairs = _pairs(metric, affected, unaffected, length)
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
-        alike = f", because consecutive samples are correlated and are averaged in blocks of {length}"
+        alike = f", because correlated samples are averaged in blocks of {length}"
         reason = f"too few samples: {len(differences)} of the {FEWEST * length} required{alike if length > 1 else ''}"
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)

@@ -14,7 +14,7 @@ FURTHEST_RATIO = math.log(1e6)  # also represents a division by 0
 LONGEST = 12
 ALIKE_NEIGHBOURS = 0.25
 
-AMOUNT = "allow an absolute amount instead, such as 0.005"
+AMOUNT = "use an absolute threshold instead, such as 0.005"
 """The advice given when a percentage is meaningless."""
 
 FROM_ZERO = math.exp(FURTHEST_RATIO) * 0.99
@@ -109,7 +109,7 @@ def _resemblance(differences: Series) -> float | None:
 def describe(metric: Metric, found: Interval, allowed: float, samples: int) -> str:
     """Describe the difference, its confidence interval and the threshold.
 
-    For example: ``102 % higher on affected members (90 % to 115 % in 60 samples), 10 % higher is allowed``.
+    For example: ``102 % higher on affected members (90 % to 115 % in 60 samples); up to 10 % higher is allowed``.
     """
     ends = sorted((in_units(metric, found.low), in_units(metric, found.high)))
     low, high = (_amount(metric, end) for end in ends)
@@ -119,7 +119,7 @@ def describe(metric: Metric, found: Interval, allowed: float, samples: int) -> s
 def describe_change(metric: Metric, change: float, detail: str, allowed: float | None = None) -> str:
     """Describe a difference and the threshold, which defaults to the metric's margin."""
     typical, most = (_change(metric, in_units(metric, value)) for value in (change, allowed or margin(metric)))
-    return f"{typical} on affected members {detail}, {most} is allowed"
+    return f"{typical} on affected members {detail}; up to {most} is allowed"
 
 
 def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:

@@ -15,10 +15,16 @@ from statistics import NormalDist, fmean, quantiles
 from simian_army.judge.differences import FURTHEST
 
 MIN_SAMPLES = 6
-"""The minimum number of samples in an episode. With ``rate(...[1m])`` every 15 s, one spike spans four samples."""
+"""The minimum number of samples in an episode.
+
+This rules out a single spike, which spans four samples if ``rate(...[1m])`` is sampled every 15 s.
+"""
 
 MIN_EXCESS = 60.0
-"""The minimum total excess of an episode, in multiples of the threshold. Stray errors at low traffic stay below it."""
+"""How far an episode must exceed the threshold, summed over its samples, in multiples of the threshold.
+
+This minimum keeps occasional errors at low traffic from counting as an episode.
+"""
 
 REFERENCE = 2.0
 """The CUSUM reference value, in multiples of the threshold: samples above it extend an episode."""
@@ -27,7 +33,7 @@ MIN_PRIOR, MAX_PRIOR = 5.0, 15.0
 """The bounds of the prior standard deviation, in multiples of the threshold."""
 
 PRIOR_SAMPLES = 8
-"""The weight of the prior standard deviation, in samples. A few quiet samples do not prove low noise."""
+"""The weight of the prior standard deviation, in samples. It keeps a short, quiet series from understating noise."""
 
 SAMPLES_PER_INDEPENDENT = 9
 """How many samples of an episode count as one independent sample.

@@ -151,8 +151,8 @@ def judge_series(
     judged = sum(one.label != "Nodata" for one, _ in counted)
     return Judgement(
         verdict=verdict,
-        reason=f"{_name_bad(results)}the score is {total:g} (at least {rules.pass_score:g} passes, "
-        f"below {rules.fail_score:g} fails)",
+        reason=f"{_name_bad(results)}the score is {total:g} (pass: {rules.pass_score:g} or higher, "
+        f"fail: below {rules.fail_score:g})",
         score=total,
         coverage=judged / len(counted) if counted else 0.0,
         metrics=results,

@@ -16,7 +16,7 @@ from simian_army.judge.model import Rules
 from simian_army.judge.two_releases import Compared
 
 KEEP_AGAIN = timedelta(minutes=5)
-"""The minimum time before the same verdict on the same releases is stored again."""
+"""A repeated verdict for the same pair of releases is stored at most once in this interval."""
 
 
 class KeptAnswers(Value):

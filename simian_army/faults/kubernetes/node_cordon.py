@@ -36,7 +36,10 @@ class NodeCordon(KubernetesFault):
     target_kind = "node"
     unavailable = NOBODY
     restores = ("spec.unschedulable", "metadata.annotations")
-    undo = {"unschedulable": "whether the node was already cordoned; always false", **UNDO_ANNOTATIONS}
+    undo = {
+        "unschedulable": "the original `spec.unschedulable`; always false, because cordoned nodes are refused",
+        **UNDO_ANNOTATIONS,
+    }
     permissions = (*allow("get,list,patch", "nodes"), *allow("list", "pods"))
     revert_permissions = allow("get,list,patch", "nodes")
     cluster_permissions = allow("list", "pods")

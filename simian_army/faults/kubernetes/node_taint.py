@@ -27,7 +27,10 @@ _IGNORED_BY_AUTOSCALER = (
     "startup-taint.cluster-autoscaler.kubernetes.io",
     "ignore-taint.cluster-autoscaler.kubernetes.io",
 )
-"""Prefixes of the taints that the cluster autoscaler ignores. It assumes that new nodes would have any other taint."""
+"""Key prefixes of the taints that the cluster autoscaler ignores.
+
+When it plans a scale-up, the autoscaler assumes that new nodes would inherit all other taints of an existing node.
+"""
 
 TAINT_KEY = f"{_IGNORED_BY_AUTOSCALER[0]}/simian-army"
 _KEY = re.compile(rf"([a-z0-9]([-a-z0-9.]{{0,251}}[a-z0-9])?/)?{_NAME}")
@@ -50,7 +53,7 @@ class NodeTaint(KubernetesFault):
     only_removes_pods = True
     restores = ("spec.taints", "metadata.annotations")
     params = {
-        "key": Param(str, "key of the taint. Keys that Kubernetes sets itself are refused", default=TAINT_KEY),
+        "key": Param(str, "key of the taint; keys managed by Kubernetes are not allowed", default=TAINT_KEY),
         "value": Param(str, "value of the taint; empty by default", default=""),
         "effect": Param(
             str,
@@ -91,7 +94,7 @@ class NodeTaint(KubernetesFault):
         without_controller = (pod for pod in fault.others if not pod.group and not pod.facts.get("mirror"))
         lost = next((pod for pod in without_controller if self.affects_daemonset_pod(fault, pod)), None)
         if lost is not None:
-            raise Refused(f"{fault.target}: NoExecute would remove {lost} permanently, because it has no controller")
+            raise Refused(f"{fault.target}: NoExecute would evict {lost}, which has no controller to recreate it")
         return {"taint": taint, "annotations": annotations_to_add(node)}
 
     def inject(self, fault: Fault, mark: Mark) -> None:
@@ -151,7 +154,7 @@ class NodeTaint(KubernetesFault):
         staying = [pod for pod in pods if pod.id in present and not tolerates(present[pod.id], taint)]
         left = sum(pod.id not in present for pod in pods)
         if staying:
-            detail = f"{left} of {left + len(staying)} pods evicted, {len(staying)} stay: {count_groups(staying)}"
+            detail = f"{left} of {left + len(staying)} pods evicted, {len(staying)} remaining: {count_groups(staying)}"
             return Evidence(holds=False, detail=detail, under_way=True)
         return Evidence(holds=True, detail=f"{left} pods evicted, {len(pods) - left} tolerate the taint")
 

@@ -15,7 +15,7 @@ from simian_army.faults.kubernetes.common.objects import is_terminating, items_a
 from simian_army.faults.kubernetes.common.reverts import UndoPatch, altered_error, names_us, restore
 
 MISSING_IMAGE = "simian-army.invalid/pod-failure:1"
-"""An image that no registry has: its host name never resolves (RFC 6761)."""
+"""An image that cannot be pulled, because ``.invalid`` host names never resolve (RFC 6761)."""
 
 _STATIC_POD = "kubernetes.io/config.mirror"
 _IMAGE_ERRORS = ("ErrImage", "ImagePull", "InvalidImage", "RegistryUnavailable")
@@ -41,8 +41,8 @@ class PodFailure(KubernetesFault):
     undo = {
         "images": "the original image of each changed container, by container name",
         "image": "the image that the fault sets",
-        "restarts": "each container's restart count before the fault, used to detect the effect",
-        "grace": "the pod's grace period in seconds, which extends the wait for the effect",
+        "restarts": "each container's restart count before the fault, used to detect that it was stopped",
+        "grace": "the pod's grace period in seconds, added to the time allowed for the fault to take effect",
     }
     permissions = allow("get,patch", "pods")
     revert_permissions = permissions
@@ -56,7 +56,7 @@ class PodFailure(KubernetesFault):
         """Validate the image name."""
         image = fault.params.get("image")
         if image is not None and (not image or image != image.strip()):
-            raise Refused(f"{fault.kind}: image is {image!r}; use the name of an image")
+            raise Refused(f"{fault.kind}: image {image!r} must not be empty or have leading or trailing whitespace")
 
     def prepare(self, fault: Fault) -> Json | None:
         params = read_params(fault, self.params)
@@ -66,7 +66,7 @@ class PodFailure(KubernetesFault):
         containers = {str(container.get("name")): container for container in _containers(pod)}
         chosen = {name: container for name, container in containers.items() if wanted in (None, "", name)}
         if not chosen:
-            raise Refused(f"{fault.target} has no container {wanted}; it has {', '.join(containers)}")
+            raise Refused(f"{fault.target} has no container {wanted}; available containers: {', '.join(containers)}")
         images = {name: str(container.get("image")) for name, container in chosen.items()}
         if image in images.values():
             raise Refused(f"{fault.target} already has the image {image}, so nothing would change")
@@ -83,7 +83,7 @@ class PodFailure(KubernetesFault):
         pod, images, new_images = self._read_changeable(fault), mark.undo["images"], _new_images(mark.undo)
         paths = _image_paths(pod, images)
         if len(paths) < len(images):
-            raise Conflict(f"{fault.target}: its images have changed since it was checked")
+            raise Conflict(f"{fault.target}: the container images have changed since the fault was prepared")
         patched = self.port.patch(fault.target, [*self.port.mark(pod, mark), *_replace_images(paths, new_images)])
         if len(_image_paths(patched, new_images)) < len(images):
             stored = {str(container.get("name")): container.get("image") for container in _containers(patched)}
@@ -98,7 +98,9 @@ class PodFailure(KubernetesFault):
         changed = len(_image_paths(pod, _new_images(undo)))
         present, marked = changed >= len(undo.get("images", {})), marks.is_marked(pod)
         if not (present and marked):
-            return marks.marked_evidence(f"{changed} containers have our image", is_changed=present, is_marked=marked)
+            return marks.marked_evidence(
+                f"{changed} containers use the fault's replacement image", is_changed=present, is_marked=marked
+            )
         statuses = {name: _statuses(pod).get(name, {}) for name in undo["images"]}
         restarts = undo.get("restarts", {})
         running = [name for name, status in statuses.items() if not _was_stopped(status, restarts.get(name, 0))]
@@ -117,7 +119,7 @@ class PodFailure(KubernetesFault):
         if is_terminating(pod):
             raise Refused(f"{fault.target} is already being deleted")
         if _STATIC_POD in (value_at(pod, ("metadata", "annotations")) or {}):
-            raise Refused(f"{fault.target} is a static pod, so it can be changed only through the file on its node")
+            raise Refused(f"{fault.target} is a static pod, so it can be changed only in its manifest file on the node")
         return pod
 
 
@@ -144,7 +146,7 @@ def _restore_images(pod: Json, images: Json, new_images: Json) -> UndoPatch:
     paths = _image_paths(pod, new_images)
     operations = _replace_images(paths, images)
     changed = sorted(set(images) - set(paths))
-    kept = f"; {', '.join(changed)} changed by another writer" if changed else ""
+    kept = f"; another user or controller changed the image of {', '.join(changed)}" if changed else ""
     return UndoPatch(operations, f"{len(paths)} of {len(images)} images restored{kept}", names_us(new_images))
 
 

@@ -69,7 +69,7 @@ class RolloutRestart(MomentaryFault):
             return  # this run has restarted it already
         checked, generation = fault.target.facts.get("generation"), value_at(workload, ("metadata", "generation"))
         if checked != generation:
-            raise Conflict(f"{fault.target} has changed since it was checked (generation {generation}, not {checked})")
+            raise Conflict(f"{fault.target} has changed since it was checked (generation {checked} -> {generation})")
         unchanged = {
             "op": "test",
             "path": "/metadata/resourceVersion",
@@ -82,11 +82,11 @@ class RolloutRestart(MomentaryFault):
         if workload is None:
             return Evidence(holds=False, detail=f"the {fault.target.kind} is gone")
         if not str(value_at(workload, _ANNOTATION) or "").endswith(_checked_generation(fault)):
-            return Evidence(holds=False, detail="its pod template has not changed")
+            return Evidence(holds=False, detail="the pod template has not changed")
         generation = value_at(workload, ("metadata", "generation"))
         observed = value_at(workload, ("status", "observedGeneration"))
         started = isinstance(generation, int) and isinstance(observed, int) and observed >= generation
-        detail = "its rollout has started" if started else "its controller has not observed the new pod template yet"
+        detail = "the rollout has started" if started else "the controller has not observed the new pod template yet"
         return Evidence(started, detail, under_way=not started)
 
     def _read_restartable(self, fault: Fault) -> dict[str, Any]:
@@ -106,7 +106,7 @@ def _no_restart_reason(workload: Json) -> str:
         return "the workload is paused, so no rollout would start"
     strategy = value_at(workload, ("spec", "updateStrategy")) or {}
     if strategy.get("type") == "OnDelete":
-        return "its pods are replaced only when they are deleted (OnDelete)"
+        return "the update strategy is OnDelete, so a restart would not replace any pods"
     replicas, partition = value_at(workload, ("spec", "replicas")), value_at(strategy, ("rollingUpdate", "partition"))
     if 0 in (replicas, value_at(workload, ("status", "desiredNumberScheduled"))):
         return "the workload has no pods"

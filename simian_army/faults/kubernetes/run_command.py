@@ -23,13 +23,13 @@ class RunCommand(MomentaryFault):
     port: KubernetesExecPort
     name = "exec"
     target_kind = "pod"
-    afterwards = "Simian Army cannot know what the command changed"
+    afterwards = "any changes that the command made are not reverted"
     params = {
         "argv": Param(list[str], "the command and its arguments; no shell is used", required=True, example=["sync"]),
         "container": CONTAINER,
         "seconds": Param(
             int,
-            "how long to wait for the command, which may keep running afterwards",
+            "how long to wait for the command to exit; it may keep running after this timeout",
             default=10,
             least=1,
             most=30,
@@ -51,7 +51,9 @@ class RunCommand(MomentaryFault):
     def check_params(fault: Fault) -> None:
         """Check that ``argv`` is not empty and has no empty arguments."""
         if not fault.params["argv"] or not all(fault.params["argv"]):
-            raise Refused(f"{fault.kind}: argv is {fault.params['argv']!r}; use non-empty arguments, such as [sync]")
+            raise Refused(
+                f"{fault.kind}: argv is {fault.params['argv']!r}; use one or more non-empty strings, such as [sync]"
+            )
 
     def prepare(self, fault: Fault) -> Json | None:
         read_params(fault, self.params)
@@ -68,7 +70,9 @@ class RunCommand(MomentaryFault):
             del self._results[oldest]
         self._results[fault.target.id] = result
         if result.code != 0:
-            raise Unknown(f"{fault.target}: {command[0]} in {container.name}: {result.detail}; its effect is unknown")
+            raise Unknown(
+                f"{fault.target}: {command[0]} in {container.name}: {result.detail}; the command's effect is unknown"
+            )
 
     def observe(self, fault: Fault) -> Evidence:
         result = self._results.get(fault.target.id)

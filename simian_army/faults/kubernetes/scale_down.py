@@ -30,7 +30,7 @@ _REPLICAS = ("spec", "replicas")
 class ScaleDown(FieldFault):
     """Scale a Deployment or StatefulSet down.
 
-    - Takes effect once the excess pods are terminating or gone; for a StatefulSet, once the first of them is.
+    - Takes effect once all excess pods (for a StatefulSet, at least one) are terminating or gone.
     - Denied if `to` is below a HorizontalPodAutoscaler's `minReplicas`. `to: 0` is allowed, because it disables the
       autoscaler, except with KEDA. With any other value, the autoscaler may still scale the workload back up.
     - Denied for a StatefulSet that deletes volume claims on scale-down.
@@ -102,7 +102,7 @@ class ScaleDown(FieldFault):
             return changed
         present, wanted = value_at(workload, ("status", "replicas")) or 0, undo["to"]
         terminating = self._terminating_pods(fault) if present > wanted else 0
-        detail = f"{present - terminating} of {undo['replicas']} pods remain; the goal is {wanted}"
+        detail = f"{present - terminating} of {undo['replicas']} pods remaining (desired: {wanted})"
         has_effect = present <= wanted or terminating > 0
         return Evidence(has_effect, detail, under_way=not has_effect)
 
@@ -156,7 +156,7 @@ class ScaleDown(FieldFault):
             if 0 < new_replicas < minimum:
                 problem = f"HPA {name} would immediately scale back up from {new_replicas} to {minimum} replicas"
                 raise Refused(
-                    f"{fault.target}: {problem}; keep at least {minimum}, or scale to 0, which turns the HPA off"
+                    f"{fault.target}: {problem}; keep at least {minimum} replicas, or scale to 0 to disable the HPA"
                 )
 
 
@@ -170,4 +170,4 @@ def _expect_kept_claims(fault: Fault, workload: Json) -> None:
     policy = value_at(workload, ("spec", "persistentVolumeClaimRetentionPolicy", "whenScaled"))
     if policy == "Delete" and value_at(workload, ("spec", "volumeClaimTemplates")):
         setting = "spec.persistentVolumeClaimRetentionPolicy.whenScaled is Delete"
-        raise Refused(f"{fault.target}: its pods' volume claims would be deleted with their data, because {setting}")
+        raise Refused(f"{fault.target}: scaling down would delete PVCs and their data, because {setting}")

@@ -61,9 +61,9 @@ class ZoneOutage(KubernetesFault):
     undo = {
         **NodeDrain.undo,
         "zone": "the name of the zone",
-        "struck": "the target that the signature on the fault's mark covers",
-        "bearers": "the UIDs of all nodes that the fault cordons; each carries the fault's mark",
-        "annotated": "for each autoscaler annotation, the positions in `bearers` of the nodes that already had it",
+        "struck": "the fault's target, used to verify the signed annotation that marks the fault",
+        "bearers": "the UIDs of all nodes that the fault cordons and annotates",
+        "annotated": "the nodes that already had each autoscaler annotation, as indexes into `bearers`",
     }
     permissions = NodeDrain.permissions
     cluster_permissions = NodeDrain.cluster_permissions
@@ -72,7 +72,7 @@ class ZoneOutage(KubernetesFault):
     def unsuitable_because(self, fault: Fault) -> str:
         """Return why the node cannot be the target; empty if it can."""
         if not fault.target.labels.get(ZONE_LABEL):
-            return f"it has no zone, because its label {ZONE_LABEL} is not set"
+            return f"the node has no {ZONE_LABEL} label"
         return "already cordoned" if fault.target.facts.get("unschedulable") is True else ""
 
     def blast_radius(self, fault: Fault) -> Sequence[Selector] | None:
@@ -93,7 +93,7 @@ class ZoneOutage(KubernetesFault):
         limit = read_params(fault, self.params)["max_percent"]
         zone = fault.target.labels.get(ZONE_LABEL)
         if not zone:
-            raise Refused(f"{fault.target} has no zone, because its label {ZONE_LABEL} is not set")
+            raise Refused(f"{fault.target} has no {ZONE_LABEL} label, so its zone is unknown")
         nodes = self._nodes_of_zone(zone)
         self._expect_small_zone(fault, zone, len(nodes), limit)
         if fault.target.id not in nodes or is_cordoned(nodes[fault.target.id]):
@@ -139,7 +139,7 @@ class ZoneOutage(KubernetesFault):
         uids = undo.get(MARKED_OBJECTS, [fault.target.id])
         nodes = self._existing_nodes(uids)
         if not nodes:
-            return Evidence(holds=True, detail=f"none of the {len(uids)} nodes exists any more")
+            return Evidence(holds=True, detail=f"all {len(uids)} nodes have been deleted")
         results = uncordon_nodes(self.port, [(node, mark, undo) for node in nodes])
         failed = [f"{node}: {result.detail}" for node, result in zip(nodes, results, strict=True) if not result.holds]
         if failed:
@@ -158,7 +158,7 @@ class ZoneOutage(KubernetesFault):
     def _expect_small_zone(self, fault: Fault, zone: str, size: int, limit: int) -> None:
         total = len(self.port.find(Selector("node")))
         if size * 100 > limit * total:
-            problem = f"zone {zone} has {size} of {total} nodes, more than {limit} % (max_percent)"
+            problem = f"zone {zone} has {size} of {total} nodes, which exceeds max_percent ({limit} %)"
             raise Refused(f"{fault.target}: {problem}")
 
     def _existing_nodes(self, uids: Sequence[str]) -> list[Target]:

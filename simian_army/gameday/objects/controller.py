@@ -30,13 +30,19 @@ from simian_army.scheduler.fire_times import upcoming
 
 LIST_EVERY, LIST_AT_LEAST_EVERY = 2.0, 60.0
 IDLE_SHARE = 50
-"""The pause between listings, as a multiple of a listing's duration. It is clamped to the two intervals above."""
+"""Throttles list requests: the interval between them is this multiple of the time that one takes.
+
+The interval is clamped to between ``LIST_EVERY`` and ``LIST_AT_LEAST_EVERY`` seconds.
+"""
 
 ROUND = 0.5
-"""Seconds after which a round defers the remaining objects, so that they do not delay running game days."""
+"""The time budget, in seconds, for processing queued objects in one reconciliation round.
+
+The remaining objects wait for the next round, so that they do not delay running game days.
+"""
 
 UNREAD = 30.0
-"""Seconds for which a running game day's object may be unreadable before the game day is stopped."""
+"""A running game day is stopped if its GameDay object cannot be read for this many seconds."""
 
 LAST_WORDS = 5.0
 """Seconds that a stopping agent waits for its game days to end, after reverting their faults."""
@@ -253,7 +259,7 @@ class Controller(Struct):
             self._known[obj.uid] = known
         if known.spec:
             most = self.limits.per_namespace
-            too_many = f"This namespace has more than {most} GameDay objects, so none can start. Delete some of them."
+            too_many = f"This namespace has more than {most} GameDay objects, so none can start. Delete unused ones."
             known.problem = too_many if self._counts[obj.namespace] > most else ""
         monkeys = self.days.monkeys
         known.advance(now, lambda times: next(upcoming(times, now, monkeys.zone, f"{monkeys.seed}/{obj.uid}"), None))

@@ -41,14 +41,14 @@ DENIALS: Mapping[str, str] = {
     "halt": "faults are halted in this namespace or fleet",
     "probes": "a probe configured for the fleet or the monkey is failing",
     "protected": "the namespace is protected",
-    "recovery": "an earlier run failed on this workload, and that failure has not been analysed",
-    "select": "the monkey does not select the target",
-    "segment": "the target is not in the monkey's segment",
+    "recovery": "an earlier failed run on this workload has not been analysed yet",
+    "select": "the target does not match the monkey's selector",
+    "segment": "the monkey's `segment` setting excludes the target",
     "stuck": "an earlier fault could not be reverted",
 }
-"""Tenant-safe replacements for the reasons of the other guards."""
+"""The fixed denial messages shown to tenants for guards that are not in ``ABOUT_THE_TARGET``, keyed by guard."""
 
-SEE_REPORT, SEE_WHO = "see the report for details", "the report names the user"
+SEE_REPORT, SEE_WHO = "see the report for details", "see the report for who requested it"
 
 STATES: Mapping[str, str] = {
     "bad": "the workload did not recover in time",
@@ -57,14 +57,14 @@ STATES: Mapping[str, str] = {
     INJECTED: "the step expected the fault to be denied, but it was allowed",
     CUT_SHORT: f"a fault ended early, for example after a halt, revert or opt-out; {SEE_REPORT}",
     "no effect": "a fault had no effect, so nothing was tested",
-    "unknown": f"it is unknown whether the fault was injected, or whether the steady state held; {SEE_REPORT}",
+    "unknown": f"the fault injection or the steady state could not be verified; {SEE_REPORT}",
     NOT_STARTED: f"the step could not start, for example because its target was deleted; {SEE_REPORT}",
-    STOPPED: "it was stopped",
+    STOPPED: "stopped before completion",
     "given up": "the agent that was running the game day has stopped",
-    REFUSED: "the steady state did not hold beforehand, so nothing was injected",
-    SKIPPED: "it was skipped",
-    HALTED: "it was interrupted by a halt",
-    ONLY_DRY: "its monkeys are in dry-run mode, so nothing was changed",
+    REFUSED: "the steady state check failed at the start, so no fault was injected",
+    SKIPPED: "the step was skipped",
+    HALTED: "the step was interrupted by a halt",
+    ONLY_DRY: "the game day's monkeys are in dry-run mode, so nothing was changed",
     UNANSWERED: "the game day timed out while waiting for a command to continue",
 }
 
@@ -74,7 +74,7 @@ def step_message(state: str, run: RunRecord) -> str:
     faults = join_first([f"{fault.kind} on {fault.name}" for fault in run.injected], NAMED)
     denied = join_first(list(dict.fromkeys(_denials(run))), NAMED, "; ")
     if is_dry_step(state, run):
-        text = f"Dry run: {join_first(run.would_be_injected, NAMED)} would get the fault; nothing was changed"
+        text = f"Dry run: the fault would target {join_first(run.would_be_injected, NAMED)}; nothing was changed"
     elif faults and state == CUT_SHORT and was_stopped_on_purpose(run):
         text = f"{faults}: stopped by a halt or a revert; {SEE_WHO}"
     elif faults:
@@ -98,7 +98,7 @@ def is_dry_step(state: str, run: RunRecord) -> bool:
 
 def state_message(state: str) -> str:
     """Describe a step's or game day's state; empty if there is no state."""
-    return STATES.get(state, f"it ended as {state}; {SEE_REPORT}") if state else ""
+    return STATES.get(state, f"final state: {state}; {SEE_REPORT}") if state else ""
 
 
 def probes_message(conclusions: Collection[Conclusion], names: Collection[str]) -> str:

@@ -56,7 +56,7 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
 
     observed_generation: Annotated[int, Meta(description="The generation that this status describes.")] = -1
     fleet: Annotated[str, Meta(description="The fleet that manages this object.")] = ""
-    phase: Annotated[Phase | None, Meta(description="The current phase. `Waiting` means a command is needed.")] = None
+    phase: Annotated[Phase | None, Meta(description="The current phase. `Waiting` requires user action.")] = None
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""
     dry_run: Annotated[bool, Meta(description="Whether this is a dry run, which changes nothing.")] = False
     result: Annotated[str, Meta(description="The result: passed, failed, inconclusive or not tested.")] = ""
@@ -65,10 +65,11 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     steps: Annotated[tuple[StepStatus, ...], Meta(description="The state of each step.")] = ()
     start_time: Annotated[str, Meta(description="When the game day started.")] = ""
     completion_time: Annotated[str, Meta(description="When the game day ended.")] = ""
-    next_time: Annotated[str, Meta(description="The next scheduled start.")] = ""
+    next_time: Annotated[str, Meta(description="When the next game day is scheduled to start.")] = ""
     report: Annotated[str, Meta(description="The command that prints the report. Run it in the agent's pod.")] = ""
     commands: Annotated[dict[str, str], Meta(description="The available commands.")] = field(default_factory=dict)
     order: Annotated[OrderStatus | None, Meta(description="The response to the last command.")] = None
     conditions: Annotated[
-        tuple[Condition, ...], Meta(description="Ready, Running, Finished, Passed, Reconciling and Stalled.")
+        tuple[Condition, ...],
+        Meta(description="Condition types: Ready, Running, Finished, Passed, Reconciling and Stalled."),
     ] = ()

@@ -22,7 +22,7 @@ from simian_army.platforms.kubernetes.game_days import ORDER, GameDayObject
 START, FROM = "start", "from-"
 """The commands that start a game day: at the step named in the spec, or at another one, as in ``from-2``."""
 
-NOT_NOW = "Ignored: this command does not apply now. See `status.commands` for the available commands."
+NOT_NOW = "Ignored: this command is not valid in the current state. See `status.commands` for valid commands."
 
 
 class StartOrder(Value):

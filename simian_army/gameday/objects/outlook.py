@@ -18,7 +18,7 @@ from simian_army.platforms.kubernetes.game_days import GameDayObject
 from simian_army.scheduler.fire_times import Schedule
 
 APPLIED = "applied"
-"""The trigger name for the game day that runs automatically, once per generation, when an object is applied."""
+"""Identifies a start that was triggered by applying the GameDay object. This happens at most once per generation."""
 
 LATE = timedelta(minutes=2)
 """A scheduled run is skipped if it cannot start within this time."""
@@ -27,7 +27,7 @@ BY_ORDER = "Use the `start` command in `status.commands` to run the game day"
 
 
 class Known(Struct):
-    """State cached between rounds for one generation of an object.
+    """The controller's cached state for one generation of a GameDay object.
 
     - ``spec``: the parsed spec. ``problem``: the reason that the object is invalid, if any.
     - ``next_time``: the next scheduled time. ``missed``: the latest scheduled time skipped since the last start.
@@ -59,8 +59,9 @@ class Outlook(Value):
 def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Status, now: datetime) -> Outlook:
     """Return the object's next action.
 
-    ``last`` is this generation's latest start in the ledger, and ``past`` is the result of that start. The status
-    stored in the object can prevent a start, for example after the ledger has been lost, but it never causes one.
+    ``last`` is the latest start recorded in the ledger for the object's current generation, and ``past`` is its result.
+    The object's own status never triggers a start. It can only prevent one, so that a game day does not run again if
+    the ledger is lost.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:
@@ -94,6 +95,6 @@ def _by_itself(spec: Spec, known: Known, past: Status, before: Status, now: date
     if past.result:
         return past, None
     if before.result:  # anyone waiting for the result has seen it and stopped watching
-        message = f"The object was rejected when it was applied, so it does not start automatically. {BY_ORDER}."
+        message = f"This GameDay was rejected when it was applied, so it will not start automatically. {BY_ORDER}."
         return Status(phase="Finished", message=message, result=NOT_TESTED), None
     return Status(), DueDay(APPLIED, spec.first)

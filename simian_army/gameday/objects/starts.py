@@ -39,13 +39,17 @@ class Start(Value):
 def key_of(obj: GameDayObject, occasion: str) -> str:
     """Return the ledger key for one start of a game day.
 
-    ``occasion``, such as a time or a command's token, is unique within one generation of the object.
+    ``occasion`` identifies the trigger, such as a scheduled time or a command's token. It is unique within one
+    generation of the object.
     """
     return f"{PREFIX}{obj.namespace}/{obj.uid}/{obj.generation}/{occasion}"
 
 
 class Starts(Struct):
-    """The latest start of each GameDay object, and the recent starts in each namespace, as of the last ``read``."""
+    """An index of the game day starts in the ledger. Call ``read`` to update it.
+
+    It holds the latest start of each GameDay object, and the recent starts in each namespace.
+    """
 
     ledger: Ledger
     event_factory: EventFactory

@@ -35,12 +35,12 @@ from simian_army.results.requests import evidence_text
 NOT_TESTED = "not tested"
 
 DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
-    "its object was deleted",
-    "its spec was changed",
-    "the `stop` command is set on its object",
-    "it exceeded game_day_objects.longest",
-    "its object cannot be read",
-    "its status names another fleet",
+    "the GameDay object was deleted",
+    "the GameDay spec was changed",
+    "the `stop` command is set on the GameDay object",
+    "the time limit (game_day_objects.longest) was exceeded",
+    "the GameDay object cannot be read",
+    "another fleet has claimed the GameDay object",
 )
 """The agent's own reasons for stopping a game day. Reasons that users give are not shown to tenants."""
 
@@ -48,7 +48,7 @@ DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
 def status_in(obj: GameDayObject) -> Status:
     """Parse the object's status for its current generation.
 
-    Anyone could have written the status, so it can block a start but never cause one.
+    The status is untrusted input: callers may use it to prevent a game day from starting, but never to start one.
     """
     try:
         status = convert(obj.status, Status)
@@ -77,7 +77,7 @@ def day_status(day: GameDayProgress, ledger: Ledger, probes: Collection[str]) ->
             message = f"{message} {sentence(evidence_text(requests))}"
     return Status(
         phase=phase,
-        message=one_line(f"Dry run: nothing is changed. {message}" if day.dry_run else message, LONGEST),
+        message=one_line(f"Dry run: no changes are made. {message}" if day.dry_run else message, LONGEST),
         dry_run=day.dry_run or day.result == ONLY_DRY,
         result=stored_result(day.result, "", dry_run=day.dry_run).word if day.result else "",
         day=day.id,
@@ -156,7 +156,7 @@ def _progress(day: GameDayProgress, steps: tuple[StepStatus, ...]) -> tuple[Phas
     if wait and wait.what == FOR_PERSON:
         return (
             "Waiting",
-            f"Step {coming} is waiting until {timestamp(wait.until)} for the `go-on` command (see `status.commands`).",
+            f"Step {coming} needs the `go-on` command (see `status.commands`) by {timestamp(wait.until)}.",
         )
     if wait:
         return "Waiting", f"Faults are halted. When the halt ends, step {coming} will wait for the `go-on` command."
@@ -172,14 +172,14 @@ def _ending(
     passed = sum(step.state == DONE for step in steps) - dry
     failed = next((step for step in steps if step.state == day.result), None)
     if day.result in (DONE, PARTLY_DONE):
-        others = "dry runs or skipped" if dry else "skipped"
+        others = "skipped or run in dry-run mode" if dry else "skipped"
         skipped = f"; the others were {others}" if passed < len(steps) else ""
         text = f"{passed} of {len(steps)} steps {'would go' if day.dry_run else 'went'} as expected{skipped}"
         text = steps[0].message if len(steps) == 1 else text
     elif day.result == STOPPED:
         order = day.stopped
         why = "the agent shut down" if order is None else order.reason if order.code is Code.BY_OBJECT else ""
-        text = f"it was stopped: {why}" if why else f"it was stopped on request; {SEE_WHO}"
+        text = f"the game day was stopped: {why}" if why else f"the game day was stopped manually; {SEE_WHO}"
     elif failed:
         text = f"{step_ending(failed.number, failed.state, runs[failed.number])}. {failed.message}"
     elif day.result == REFUSED and any(step.started or step.ended for step in day.steps.values()):

@@ -14,17 +14,23 @@ from simian_army.judge.differences import FURTHEST
 from simian_army.judge.model import Verdict
 
 MOST_ENTRIES = 100
-"""The maximum number of stored comparisons. At this number, the combined interval is 10 times as wide as one."""
+"""The maximum number of stored comparisons.
+
+More would add little: combining 100 comparisons already makes the confidence interval 10 times as wide.
+"""
 
 MOST_CHANGES = 100_000
 """The maximum total number of stored changes: 50 comparisons of 2,000 metrics, about 10 MB."""
 
 FEWEST_ENTRIES = 10
-"""The number of comparisons that are stored regardless of how many metrics they have."""
+"""The minimum number of comparisons to keep, even if together they exceed ``MOST_CHANGES``."""
 
 
 class Change(Value, array_like=True):
-    """A metric's change from the previous release, with its 98 % interval: new divided by old, or new minus old."""
+    """A metric's change from the previous release, with its 98 % confidence interval.
+
+    A ``ratio`` is the new value divided by the old one. An ``amount`` is the new value minus the old one.
+    """
 
     kind: Literal["ratio", "amount"]
     typical: float
@@ -34,7 +40,7 @@ class Change(Value, array_like=True):
     def __post_init__(self) -> None:
         is_ordered = -FURTHEST <= self.low <= self.typical <= self.high <= FURTHEST
         if not is_ordered or (self.kind == "ratio" and self.low <= 0):
-            raise ValueError(f"{self.typical} with the interval {self.low} to {self.high} is not a valid {self.kind}")
+            raise ValueError(f"invalid {self.kind}: estimate {self.typical}, interval {self.low} to {self.high}")
 
 
 class Entry(Value):

@@ -80,5 +80,5 @@ class HistoryFile(Value):
             raise UsageError(f"{self.path} cannot be written: {error.strerror}") from error
 
     def _broken(self, why: str) -> UsageError:
-        advice = "restore it, or use another file to start a new history"
+        advice = "restore the file from a backup, or use another file to start a new history"
         return UsageError(f"{self.path} is not a valid release history ({why}) and was left unchanged: {advice}")

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from simian_army.ledger.ledger import SqlLedger
 
 MOST_EVENTS = 5000
-"""The maximum number of events to read. The ledger never drops any, and a pair may be judged many times."""
+"""The maximum number of events to read. The ledger keeps every comparison, including repeats of the same releases."""
 
 
 class LedgerHistory(Value):

@@ -15,9 +15,12 @@ ROLES = frozenset(
     {"new", "old", "canary", "stable", "primary", "baseline", "preview", "active", "blue", "green"}
     | {"before", "after", "current", "previous", "candidate", "control", "experiment"}
 )
-"""Words that name a role rather than a release. Names that differ by such a word are reused for every release."""
+"""Words that describe a role in a rollout rather than a specific release.
 
-AGAIN = "this replaces the earlier comparison of these releases; if this is a different release, add --release NAME"
+Names such as ``web-canary`` and ``web-stable`` are reused in every rollout, so they cannot identify a release.
+"""
+
+AGAIN = "replacing the earlier comparison of these releases; to store a new release instead, add --release NAME"
 
 _WORD = re.compile(r"[a-z]+|[0-9]+")
 _NUMBERED = re.compile(r"release-([0-9]{1,9})")
@@ -76,7 +79,7 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
         return Names(new, last.new, notes)
     rolled_back = (
         f"{last.new} did not pass, so it is assumed to have been rolled back; "
-        "if it stayed in service and is now the old release, name it with --previous"
+        "if it is still deployed, specify it with --previous"
     )
     return Names(new, last.old, (*notes, release_text(rolled_back)))
 
@@ -92,7 +95,7 @@ def find_good(name: str, groups: tuple[str, str], names: Names, history: History
         return release
     if name in groups:
         return names.new if name == groups[0] else names.old
-    hint = suggest(name, known) or f"the latest are {', '.join(known[-5:])}"
+    hint = suggest(name, known) or f"the latest releases are {', '.join(known[-5:])}"
     raise UsageError(f"cannot mark unknown release {quoted(name)} as good; {hint}")
 
 
@@ -127,6 +130,6 @@ def _why_numbered(group: str, name: str, last: Entry | None, *, is_repeated: boo
         why = "used some of the same samples" if is_repeated else "did not pass"
         again = f", replacing the last comparison, which {why}"
     return (
-        f"{group} does not identify a release, so the release is stored as {name}{again}; "
+        f"{group} is not a unique release name, so this release is stored as {name}{again}; "
         "to choose a name, use --release NAME"
     )

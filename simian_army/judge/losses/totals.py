@@ -29,7 +29,7 @@ from simian_army.judge.words import (
 )
 
 LINES = 10
-"""The number of metrics, worst first, whose trend across releases is included."""
+"""The maximum number of metrics that get a trend line across releases. The worst metrics are chosen."""
 
 DIGITS = 6
 
@@ -37,7 +37,7 @@ BEST_FIRST: Sequence[Verdict] = ("pass", "inconclusive", "fail")
 
 
 class Point(Value):
-    """A release's difference from the start of the trend line, with the 98 % interval."""
+    """A point on a trend line: a metric's cumulative change up to ``release``, with its 98 % confidence interval."""
 
     release: str
     difference: float
@@ -68,7 +68,9 @@ class Loss(Value):
 
 
 class Losses(Value):
-    """The cumulative changes of all metrics from ``baseline`` to the ``new`` release, which follows ``old``.
+    """The cumulative change in every metric between the ``baseline`` release and the ``new`` release.
+
+    ``old`` is the release immediately before ``new``.
 
     - ``is_good``: True if the baseline was marked as good, and False if it is just the oldest known predecessor.
     - ``releases``: the releases after the baseline, up to the new one. If the new release is itself the baseline,
@@ -143,7 +145,10 @@ class _Total(Value):
 
 
 class _Sum(Value):
-    """How much worse a metric is, with its interval, on the scale of ``differences.difference``."""
+    """A metric's cumulative regression and its confidence interval.
+
+    The values are log ratios, or plain differences if the threshold is absolute. Higher is worse.
+    """
 
     typical: float
     low: float
@@ -222,7 +227,7 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     """Return a metric's cumulative change since the baseline. ``result`` is from the current comparison."""
     entries = _known(metric, chain)
     if not entries:
-        reason = f"unknown, because the metric was not compared for {release_text(chain.entries[-1].new)}"
+        reason = f"total change unknown: the metric was not compared for {release_text(chain.entries[-1].new)}"
         return _Total(Loss(metric.name, "missing", reason))
     sums, allowed = _sums(metric, entries), margin(metric)
     found, since = sums[-1], entries[0].old
@@ -236,7 +241,7 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     past_since = entries[-past].new if past and status == "harmed" else ""
     point = _point(metric, entries[-1].new, found)
     typical, low, high = (difference_text(metric, value) for value in (point.difference, point.low, point.high))
-    parts = [f"{typical} since {since} ({low} to {high}), {allowed_text(metric)} is allowed"]
+    parts = [f"{typical} since {since} ({low} to {high}); up to {allowed_text(metric)} is allowed"]
     if past_since:
         parts.append(f"over the threshold since {past_since}")
     if status == "inconclusive" and found.low > allowed:
@@ -258,7 +263,7 @@ def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_To
     if BEST_FIRST.index(found.verdict) < BEST_FIRST.index(own.verdict):
         return replace(own, reason=f"{own.reason}; {added[0].name}: {added[0].reason}")
     is_named = any(result.reason in found.reason for result in added)
-    reason = found.reason if is_named else f"{found.reason}; cumulative regressions in {len(added)} of them"
+    reason = found.reason if is_named else f"{found.reason}; cumulative regressions in {len(added)} of the metrics"
     return replace(own, verdict=found.verdict, reason=reason, score=min(own.score, found.score))
 
 

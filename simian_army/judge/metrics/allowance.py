@@ -48,9 +48,9 @@ class Allowance(Value):
             raise ValueError(f"{quoted(value)} is not a valid threshold: {EXAMPLES}")
         allowance = cls(float(match[1] + match[2]), bool(match[3]))
         if not allowance.number:
-            raise ValueError(f"{quoted(value)} would treat any noise as a regression: {EXAMPLES}")
+            raise ValueError(f"a threshold of {quoted(value)} would treat any noise as a regression: {EXAMPLES}")
         if allowance.percent and allowance.number <= -100:
-            raise ValueError(f"{quoted(value)} would allow any decrease: {EXAMPLES}")
+            raise ValueError(f"a threshold of {quoted(value)} would allow any decrease: {EXAMPLES}")
         return allowance
 
     def metric(self, name: str, role: Role) -> Metric:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from simian_army.core.text import quoted, typed
 
 MAX_SECONDS = 1e11
-"""Larger timestamps are in milli-, micro- or nanoseconds: in seconds, this is the year 5138."""
+"""The largest timestamp in seconds (the year 5138). Larger values are read as milli-, micro- or nanoseconds."""
 
 EMPTY = ("", "-", "null", "none", "n/a", "#n/a", "na", "nan")
 """Spellings of a missing value, in lower case."""
@@ -44,7 +44,7 @@ UNITS = {
         *(Unit(size, prefix + name, name) for name in _RATES for prefix, size in (("", 1), ("K ", 1e3), ("M ", 1e6))),
     )
 }
-"""Grafana scales each value separately, so one column can hold both ``980 ms`` and ``1.02 s``."""
+"""The supported units, by name. Grafana can mix units in one column, such as ``980 ms`` and ``1.02 s``."""
 
 _QUANTITY = re.compile(r"([+-]?[.,]?[0-9](?:[0-9.,]|[ '\u2019](?=[0-9]))*+(?:[eE][+-]?[0-9]+)?) *(.*)", re.DOTALL)
 _AMBIGUOUS = re.compile(r"[+-]?[1-9][0-9]{0,2}[.,][0-9]{3}")
@@ -67,7 +67,9 @@ def parse_time(text: str) -> float:
     try:
         moment = datetime.fromisoformat(iso)
     except ValueError:
-        raise ValueError(f"{quoted(text)} is not a valid time: use 2026-05-04T10:00:00Z or Unix time") from None
+        raise ValueError(
+            f"{quoted(text)} is not a valid time: use Unix time or ISO 8601, such as 2026-05-04T10:00:00Z"
+        ) from None
     return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp()
 
 

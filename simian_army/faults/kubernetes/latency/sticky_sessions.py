@@ -15,7 +15,10 @@ from simian_army.faults.kubernetes.common.objects import items_at, paths_to, val
 
 
 class Resource(Value):
-    """A kind of object: its name in messages, and the fields in which it refers to Services."""
+    """A Kubernetes resource type that can configure sticky sessions.
+
+    ``kind`` is shown in messages. ``services`` lists the paths of the fields that refer to Services.
+    """
 
     kind: str
     services: tuple[str, ...] = ()
@@ -37,7 +40,7 @@ POLICIES: Mapping[str, Resource] = {
     "backendtrafficpolicies.gateway.envoyproxy.io": Resource("BackendTrafficPolicy"),
 }
 
-REASON = "proxy pods would send clients to pods that do not hold their sessions; choose another Service"
+REASON = "the fault's proxy pods would break this session affinity; choose another Service"
 
 AFFINITY: Mapping[str, object] = {
     "nginx.ingress.kubernetes.io/affinity": "cookie",
@@ -48,7 +51,10 @@ AFFINITY: Mapping[str, object] = {
     "haproxy-ingress.github.io/affinity": "cookie",
     "router.openshift.io/cookie_name": ...,
 }
-"""The annotations of an Ingress, Route or Service that keep clients on one pod, with their value (``...``: any)."""
+"""The annotations that enable sticky sessions on an Ingress, Route or Service.
+
+Each one maps to the value that turns them on, or to ``...`` if any value does.
+"""
 
 _NO_COOKIES = "haproxy.router.openshift.io/disable_cookies"
 _HASHES = (
@@ -63,7 +69,8 @@ _HASHES = (
 class Route(Value):
     """An object that routes traffic to a Service, such as an Ingress.
 
-    Each entry of ``paths`` lists the nested JSON objects that lead to one reference to the Service, outermost first.
+    ``paths`` has one entry for each reference to the Service. An entry lists the nested JSON objects from the outermost
+    one down to the reference, such as a rule and then its backend.
     """
 
     kind: str
@@ -101,9 +108,9 @@ def sticky_routes(routes: Sequence[Route]) -> Iterator[str]:
         if route.annotations.get("nginx.ingress.kubernetes.io/service-upstream") != "true":
             for name, value in AFFINITY.items():
                 if route.annotations.get(name) and value in (route.annotations[name].lower(), ...):
-                    yield f"{route} keeps each client on one pod (annotation {name}): {REASON}"
+                    yield f"{route} pins each client to one pod (annotation {name}): {REASON}"
         if settings := [setting for path in route.paths if (setting := _sticky_setting(path))]:
-            yield f"{route} keeps each client on one pod ({settings[0]}): {REASON}"
+            yield f"{route} pins each client to one pod ({settings[0]}): {REASON}"
 
 
 def _sticky_setting(path: Sequence[Json]) -> str:
@@ -124,8 +131,8 @@ def default_cookies(routes: Sequence[Route]) -> Iterator[str]:
     for route in routes:
         if route.kind == "Route" and route.annotations.get(_NO_COOKIES) != "true":
             yield (
-                f"{route} will lose OpenShift's default session affinity, and with it any sessions stored in "
-                f"pods; if the pods store none, annotate the Route with {_NO_COOKIES}: true"
+                f"{route} will lose OpenShift's default session affinity, which breaks sessions stored in pods; "
+                f"if the pods are stateless, annotate the Route with {_NO_COOKIES}: true"
             )
 
 
@@ -137,7 +144,7 @@ def sticky_policies(
         is_for = _has_host(policy, service) if resource.kind == "DestinationRule" else _is_attached(policy, routes)
         if is_for and any(any(paths_to(policy, field)) for field in _HASHES):
             name = policy["metadata"]["name"]
-            yield f"{resource.kind} {name} keeps each client on one pod (consistentHash): {REASON}"
+            yield f"{resource.kind} {name} pins each client to one pod (consistentHash): {REASON}"
 
 
 def _has_host(rule: Json, service: Json) -> bool:

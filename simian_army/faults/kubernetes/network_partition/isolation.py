@@ -53,7 +53,7 @@ class Isolation(Value):
     def policy_spec(self, labels: Mapping[str, str]) -> dict[str, Any]:
         """Return the spec of a policy for the pods with these labels.
 
-        A policy can only allow traffic, so this one allows all traffic except the traffic to be blocked.
+        NetworkPolicies have no deny rules, so this one blocks traffic by allowing everything else.
         """
         rules = {
             direction.lower(): [{_PEER_FIELDS[direction]: self._allowed_peers()}] if self.is_partial else []
@@ -85,7 +85,10 @@ def _cidrs(fault: Fault) -> tuple[str, ...]:
         advice = "use a list of networks, such as [10.1.0.0/16]"
         raise Refused(f"{fault.kind}: cidrs is not valid ({error}); {advice}") from error
     if any(network.prefixlen == 0 for network in networks):
-        raise Refused(f"{fault.kind}: cidrs is {cidrs!r}; list narrower networks, or omit `cidrs` to block all traffic")
+        raise Refused(
+            f"{fault.kind}: cidrs {cidrs!r} includes a /0 network; "
+            "list narrower networks, or omit `cidrs` to block all traffic"
+        )
     return tuple(map(str, networks))
 
 
@@ -147,7 +150,7 @@ def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
             detail = f"probably enforced: {daemon_set} is ready on {ready} of {nodes} nodes"
             return Evidence(holds=True, detail=detail)
     if not rollouts:
-        detail = "no known network plugin enforces policies in this cluster; set `enforcer` to your plugin's DaemonSet"
+        detail = "found no network plugin known to enforce NetworkPolicies; set `enforcer` to your plugin's DaemonSet"
         return Evidence(holds=False, detail=detail)
     states = ", ".join(f"{daemon_set} is ready on {ready} of {nodes} nodes" for daemon_set, ready, nodes in rollouts)
     return Evidence(

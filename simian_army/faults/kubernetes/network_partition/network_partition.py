@@ -23,7 +23,7 @@ from simian_army.faults.kubernetes.network_partition.isolation import (
 POLICY = "networkpolicy"
 
 LABEL = "simian-army/struck"
-"""The label by which our policy selects the pod. Its value is the name of the policy."""
+"""The label that the fault's NetworkPolicy uses to select the pod. Its value is the policy's name."""
 
 _LABEL_PATH = f"/metadata/labels/{LABEL.replace('/', '~1')}"
 
@@ -50,12 +50,12 @@ class NetworkPartition(KubernetesFault):
         "direction": Param(str, "the direction of the traffic to block", default="both", choices=tuple(DIRECTIONS)),
         "peers": Param(
             dict[str, str],
-            "cut the pod off only from pods with these labels (in any namespace) and from anything that is not a pod",
+            "labels of the pods to block, in any namespace; traffic to or from non-pod addresses is blocked too",
             example={"app": "cart"},
         ),
         "cidrs": Param(
             list[str],
-            "cut the pod off only from these networks; without `cidrs` or `peers`, all traffic is blocked",
+            "networks to block, in CIDR notation; without `cidrs` or `peers`, all traffic is blocked",
             example=["10.1.0.0/16"],
         ),
         "enforcer": Param(
@@ -64,8 +64,8 @@ class NetworkPartition(KubernetesFault):
     }
     undo = {
         "label": f"the value of the label {LABEL} that the fault puts on the pod",
-        "struck": "the target that the signature on the fault's mark covers",
-        "bearers": "the policy that the fault creates, as kind/namespace/name; it also carries the fault's mark",
+        "struck": "the fault's target, used to verify the signed annotation that marks the fault",
+        "bearers": "the NetworkPolicy that the fault creates and annotates, as kind/namespace/name",
     }
     permissions = (
         *allow("get,patch", "pods"),
@@ -108,7 +108,7 @@ class NetworkPartition(KubernetesFault):
         if pod is None or _label(pod) != policy.name:
             return Evidence(holds=False, detail="the pod is gone or does not have the fault's label")
         if policy.read() is None:
-            return Evidence(holds=False, detail="the policy is gone")
+            return Evidence(holds=False, detail="the fault's NetworkPolicy is gone")
         enforced = observe_enforcement(self.port, fault.params.get("enforcer") or "")
         return replace(enforced, detail=f"the policy selects the pod; {enforced.detail}")
 
@@ -137,10 +137,14 @@ class NetworkPartition(KubernetesFault):
         name, directions = next(iter(policies.items()))
         taken = {direction for shared in policies.values() for direction in shared}
         free = [direction.lower() for direction in isolation.directions if direction not in taken]
-        effect = "allow what that policy blocks" if isolation.is_partial else "not block what that policy allows"
+        effect = (
+            "allow traffic that the existing one blocks"
+            if isolation.is_partial
+            else "fail to block traffic that the existing one allows"
+        )
         problem = (
-            f"the policy {name} already selects the pod for {' and '.join(directions).lower()}, "
-            f"and the fault's policy would {effect}"
+            f"NetworkPolicy {name} already selects the pod for {' and '.join(directions).lower()}, "
+            f"so the fault's policy would {effect}"
         )
         raise Refused(f"{fault.target}: {problem}{f'; use direction: {free[0]}' if free else ''}")
 

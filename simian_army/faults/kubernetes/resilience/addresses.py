@@ -81,7 +81,7 @@ def find_endpoint(workload: Workload, services: Iterable[Json], params: Json) ->
     selecting = ranked_services(services, at(workload.template, "metadata.labels") or {}, workload.obj)
     ports = [(each, port) for each in selecting for port in _tcp_ports(each)]
     if not ports:
-        raise Refused("no Service with a TCP port selects its pods, so there is no port to test")
+        raise Refused("no Service with a TCP port selects the workload's pods, so there is no port to test")
     ports.sort(key=lambda pair: (not is_for_clients(pair[1]), not _protocol(pair[1]).startswith("http")))
     service, port = ports[0]
     if wanted := str(params.get("port") or ""):
@@ -91,7 +91,7 @@ def find_endpoint(workload: Workload, services: Iterable[Json], params: Json) ->
     if number is None:
         known = ", ".join(str(each["port"]) for _, each in ports)
         missing = maybe_quoted(str(port.get("targetPort")))
-        raise Refused(f"its pods have no port {missing}; set --port to one of {known}")
+        raise Refused(f"the workload's pods have no port {missing}; set --port to one of {known}")
     path = str(params.get("request") or "")
     if not path and (path := annotated_path(workload.obj, service)) and not is_path(path):
         raise Refused(f"the annotation {REQUEST} must contain only a path, such as /products")
@@ -137,7 +137,9 @@ def find_dependencies(
         if (match := HOST_AND_PORT.fullmatch(entry)) and int(match[2] or 1) < 65536:
             ports.setdefault(match[1], []).extend([int(match[2])] if match[2] else [])
         else:
-            found.append(Dependency(maybe_quoted(entry), problem=f"write HOST:PORT in the annotation {DEPENDENCIES}"))
+            found.append(
+                Dependency(maybe_quoted(entry), problem=f"entries in the annotation {DEPENDENCIES} must be HOST:PORT")
+            )
     found += [finder.by_host(host, numbers) for host, numbers in ports.items()]
     if params.get("attended"):
         own = selecting_services(services, at(workload.template, "metadata.labels") or {})
@@ -151,7 +153,7 @@ def find_dependencies(
     unique: dict[str, Dependency] = {}
     for dependency in found:
         unique.setdefault(dependency.name, dependency)
-    too_many = f"only {MAX_DEPENDENCIES} dependencies are tested in one run; use --dependency to test this one first"
+    too_many = f"a run tests at most {MAX_DEPENDENCIES} dependencies; use --dependency to prioritize this one"
     return [
         each if number < MAX_DEPENDENCIES else Dependency(each.name, problem=too_many)
         for number, each in enumerate(unique.values())
@@ -170,7 +172,7 @@ class _Finder(Value):
     def by_host(self, host: str, ports: Sequence[int]) -> Dependency:
         first, *rest = host.split(".")
         if all(label.isdigit() for label in (first, *rest)):
-            return Dependency(host, problem="an IP address cannot be redirected for one pod; use a host name")
+            return Dependency(host, problem="the test can redirect only host names, not IP addresses; use a host name")
         if rest[1:2] in ([], ["svc"]):
             name = ServiceName(rest[0] if rest else self.namespace, first)
             try:
@@ -200,7 +202,7 @@ class _Finder(Value):
         if not self._is_allowed(host):
             return Dependency(name, problem=f"{host} is outside the cluster; add it to `resilience.external_hosts`")
         if not ports:
-            return Dependency(name, problem=f"its port is unknown; specify it as {name}:PORT")
+            return Dependency(name, problem=f"the port is unknown; specify the dependency as {name}:PORT")
         # With the final dot, the sidecar's lookup bypasses the alias in /etc/hosts.
         return Dependency(name, aliases, f"{host}.", tuple(dict.fromkeys(ports)))
 

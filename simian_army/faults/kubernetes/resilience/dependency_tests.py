@@ -24,7 +24,7 @@ LONGEST_LIVENESS_WINDOW = 180.0
 SLOW = 1.0
 
 RATE = 5
-"""Requests per second. They are sent one at a time, because several hanging requests would exhaust the workers."""
+"""Test requests per second. They are sent one at a time, so that hung requests do not tie up all server workers."""
 
 
 class Stage(NamedTuple):
@@ -52,7 +52,7 @@ def expect_connection(pod: RunningPod, dependency: Dependency) -> None:
     if not pod.wait_until(lambda: pod.tick.open or pod.tick.opened > opened, CONNECT_LIMIT):
         raise NotTested(
             f"the pod never connected to {dependency.name} through the sidecar; "
-            "use --request with a path that needs this dependency, and make the pod call it by host name"
+            "set --request to a path that uses this dependency, and check that the pod connects by host name"
         )
     if pod.tick.unreachable:
         raise NotTested(f"the sidecar cannot reach {dependency.name}; check that it is up and that no policy blocks it")
@@ -79,7 +79,7 @@ def refuse(pod: RunningPod, dependency: Dependency, endpoint: Endpoint) -> Stage
                 f"({failed} of {len(requests)} {endpoint.noun} failed)"
             )
             if window > quiet:
-                evidence += f", but its liveness probe takes longer to fail than the {quiet:g} s that the test allows"
+                evidence += f", but the {quiet:g} s test was too short to trigger a liveness probe failure"
                 return Stage(evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY,), is_complete=False)
             return Stage(
                 evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY, WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY)
@@ -99,10 +99,10 @@ def restore(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
         return Stage("a container restarted, so reconnecting was not tested", is_complete=False)
     if is_serving(pod, began):
         seconds = max((request.end for request in requests if request.error), default=began) - began
-        return Stage(f"recovered {seconds:.1f} s after it returned", None, (WeaknessId.NO_RECONNECT,))
+        return Stage(f"recovered {seconds:.1f} s after the dependency was restored", None, (WeaknessId.NO_RECONNECT,))
     if pod.tick.unreachable > unreachable:
         return Stage(
-            f"the real {dependency.name} became unreachable, so reconnecting was not tested", is_complete=False
+            f"the sidecar could not reach {dependency.name}, so reconnecting was not tested", is_complete=False
         )
     # A success among the last requests means that a pool is still replacing its connections.
     recent = [request for request in requests if request.end >= began + limit / 2]
@@ -140,9 +140,9 @@ def hang(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
         return Stage(evidence, weakness(WeaknessId.NO_TIMEOUT, evidence))
     pod.wait_until(lambda: pod.exits() != before, 1)  # a crash ends a request just as a timeout does
     if pod.exits() != before or pod.containers_with_event("Killing", fresh=True):
-        return Stage("a restart ended the hung request, so its timeout was not measured", is_complete=False)
+        return Stage("a container restarted, so the request timeout was not measured", is_complete=False)
     if pod.tick.opened == closed:
-        return Stage(f"the pod had no connection to {dependency.name}, so nothing could hang", is_complete=False)
+        return Stage(f"the pod had no connection to {dependency.name}, so timeouts were not tested", is_complete=False)
     requests = pod.since(began)
     gave_up = longest() >= normal + SLOW or any(request.error for request in requests)
     if not gave_up and len(requests) < ENOUGH:

@@ -76,7 +76,7 @@ class ResilienceTests(KubernetesFault):
     optional_target_kinds = ("rollout",)
     other_marked_kinds = ("pod",)
     unavailable = NOBODY
-    without_agent = "Kubernetes stops the test pod at its deadline; the stopped pod remains until you revert it"
+    without_agent = "Kubernetes stops the test pod at its deadline; the stopped pod remains until you revert the fault"
     params = {
         "only": Param(list[str], "tests to run; by default all tests", choices=(STARTUP, SHUTDOWN, DEPENDENCY)),
         "request": Param(
@@ -86,7 +86,8 @@ class ResilienceTests(KubernetesFault):
         "headers": Param(dict[str, str], "additional HTTP headers"),
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "attended": Param(
-            bool, "also test the Services that the workload refers to, and allow a readiness gate on the test pod"
+            bool,
+            "for manual runs: also test discovered dependencies, and allow isolating the pod with a readiness gate",
         ),
     }
     undo = {marks.SIGNED_FOR: "the workload", marks.MARKED_OBJECTS: "the test pod"}
@@ -123,14 +124,15 @@ class ResilienceTests(KubernetesFault):
                 raise Refused(f"the header {quoted(name)} is invalid; use the form 'Name: value' in printable ASCII")
         for address in fault.params.get("dependencies") or ():
             if not (found := HOST_AND_PORT.fullmatch(address)) or int(found[2] or 1) > 65535:
-                raise Refused(f"the dependency {quoted(address)} is not HOST:PORT; use an address such as cache:6379")
+                raise Refused(f"the dependency {quoted(address)} must have the form HOST:PORT, such as cache:6379")
 
     def prepare(self, fault: Fault) -> Json | None:
         read_params(fault, self.params)
         self.check_params(fault)
         if missing := self.port.missing_permissions(fault.target.scope, self.permissions, self.cluster_permissions):
             raise Refused(
-                f"permissions are missing: {', '.join(missing)}; `{simian('rbac --fault {}', TEST_POD)}` prints them"
+                f"missing permissions: {', '.join(missing)}; "
+                f"run `{simian('rbac --fault {}', TEST_POD)}` to print the required RBAC rules"
             )
         plan, pod = self._plan(fault), PodForTests(self.port, "pod", fault)
         undo = pod.undo()
@@ -208,11 +210,11 @@ class ResilienceTests(KubernetesFault):
 
 def _notes(template: Json, design: PodDesign) -> Iterator[str]:
     if (reason := design.isolation.gated_because) in ("", SELECTS_ALL):
-        yield "No Service sends traffic to it."
+        yield "No Service sends traffic to the test pod."
     else:
-        yield f"A readiness gate keeps traffic away from it, because {reason}."
-        yield "Its errors may appear in the service's metrics."
+        yield f"A readiness gate keeps traffic away from the test pod, because {reason}."
+        yield "Errors from the test pod may appear in the service's metrics."
     if names := [each["name"] for each in items_at(template, "spec.initContainers")]:
         yield f"Each test pod runs the init containers {', '.join(names)}."
     if not design.endpoint.path:
-        yield f"Only connections to port {design.endpoint.port} are tested, not requests."
+        yield f"The tests only open connections to port {design.endpoint.port}; they send no HTTP requests."

@@ -23,14 +23,14 @@ CLUSTER_POLICIES = (
     "globalnetworkpolicies.crd.projectcalico.org",
     "adminnetworkpolicies.policy.networking.k8s.io",
 )
-"""The policy resources of network plugins: ``PLUGIN_POLICIES`` are namespaced, and these are cluster-wide.
+"""The cluster-wide policy resources of network plugins. ``PLUGIN_POLICIES`` lists the namespaced ones.
 
 Their selectors are not parsed, so the test pod keeps every label that such a policy mentions.
 """
 
 
 class Isolation(Value):
-    """The test pod's ``labels`` and ``priority_class``.
+    """The labels and priority class that keep the test pod from receiving traffic or preempting other pods.
 
     ``gated_because`` explains why Services or disruption budgets still select the pod. If it is set, a readiness gate
     must keep the pod unready.
@@ -81,7 +81,7 @@ SELECTS_ALL = "a PodDisruptionBudget selects the test pod regardless of its labe
 
 
 def _first(reasons: Sequence[str]) -> str:
-    return reasons[0] if reasons else "this cannot be prevented by removing labels from the test pod"
+    return reasons[0] if reasons else "removing labels from the test pod would not prevent this"
 
 
 def _keys(selector: Json | None) -> Iterator[str]:
@@ -122,10 +122,10 @@ def _pod_selectors(policy: Json) -> Iterator[Json | None]:
 def _ignores_gates(port: KubernetesResiliencePort, service: Json) -> Iterator[str]:
     annotations = at(service, "metadata.annotations") or {}
     if at(service, "spec.publishNotReadyAddresses"):
-        yield "it has publishNotReadyAddresses"
+        yield "publishNotReadyAddresses is set"
     balanced = [name for name, value in BALANCED.items() if name in annotations and value in (..., annotations[name])]
     if balanced or any(network_endpoint_groups(annotations)) or find_endpoint_users(port, service).balancers:
-        yield "a load balancer may register its pods directly"
+        yield "a load balancer may register the Service's pods directly"
 
 
 def _priority_class(port: KubernetesResiliencePort) -> str:

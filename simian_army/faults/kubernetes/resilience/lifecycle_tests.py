@@ -19,7 +19,7 @@ WARM_UP_LIMIT, CLIENT_ERROR_LIMIT = 60.0, 15.0
 BASELINE = 3.0
 LONGEST_GRACE = 60
 LOG_DELAYS = (3.0, 6.0, 12.0, 24.0)
-"""The tolerated delay of the sidecar's log, in seconds, for each attempt to start the shutdown test."""
+"""How far the sidecar's log may lag, in seconds. Each attempt to start the shutdown test uses the next value."""
 
 ENOUGH = 3
 """The minimum number of requests, failures or exits from which a test draws a conclusion."""
@@ -97,7 +97,9 @@ def wait_for_baseline(pod: RunningPod, endpoint: Endpoint) -> None:
     if not is_serving(pod, pod.ready):
         requests = pod.since(pod.ready)
         failed = f"{_failed(requests, endpoint)} ({usual_error(requests) or 'no response'})"
-        raise NotTested(f"the baseline fails on port {endpoint.port}: {failed}; check --request, --port and --header")
+        raise NotTested(
+            f"the baseline check failed on port {endpoint.port}: {failed}; check --request, --port and --header"
+        )
 
 
 def check_startup(pod: RunningPod, endpoint: Endpoint) -> ResilienceTest:
@@ -146,7 +148,7 @@ def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
     """Raise an error if a container was restarted by a probe or keeps exiting; otherwise return True."""
     if pod.started and (killed := pod.containers_with_event("Killing")):
         if pod.ready and any(not request.error for request in pod.since(pod.ready)) and not endpoint.lacks_path:
-            raise NotTested(f"the baseline fails: a probe restarted container {killed[0]} before the test began")
+            raise NotTested(f"the baseline check failed: a probe restarted container {killed[0]} before the test began")
         raise KilledWhileStarting(killed[0])
     for name, count in pod.exits().items():
         if count >= ENOUGH:
@@ -158,8 +160,9 @@ def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
 def start_last_requests(pod: RunningPod, drain: float) -> float:
     """Have the sidecar send requests for slightly longer than ``drain`` seconds, and return the node's current time.
 
-    Real traffic stops soon after a pod is deleted, and some servers do not exit until it has stopped. The sidecar has
-    to know in advance when to stop, because the kubelet does not update the volumes of a terminating pod.
+    The requests must stop, as real traffic does after a pod is deleted, because some servers do not exit while they
+    receive requests. The duration is sent in advance: the sidecar reads its instructions from a volume, and the kubelet
+    does not update the volumes of a terminating pod.
 
     Raises:
         NotTested: requests fail, or the sidecar's reports keep arriving too late.
@@ -167,7 +170,7 @@ def start_last_requests(pod: RunningPod, drain: float) -> float:
     for delay in LOG_DELAYS:
         began = pod.send_step("forward", RATE, PARALLEL, seconds=drain + delay + 1)
         if any(request.error for request in pod.since(began)):
-            raise NotTested("the pod was not serving steadily just before its deletion; run the test again")
+            raise NotTested("requests were already failing before the shutdown test began; run the test again")
         if (now := pod.node_time()) - began <= delay:
             return now
     raise NotTested(f"the test pod's log is delayed by more than {LOG_DELAYS[-1]:g} s; run the test again")
@@ -186,7 +189,7 @@ def _judge_serving(
         what = "refuses connections" if error == "connection refused" else f"fails {endpoint.noun} ({error})"
         evidence = f"{what} {stopped:.2f} s after deletion"
         if endpoint.is_readiness_path and error.startswith("HTTP "):  # a draining application does that on purpose
-            return f"{evidence}, but only its readiness path was tested (use --request with another path)", None
+            return f"{evidence}, but only the readiness probe path was tested (set --request to another path)", None
         return evidence, True
     succeeded = sum(not request.error for request in served)
     evidence = f"served {succeeded} of {len(served)} {endpoint.noun} for {stopped:.1f} s after deletion"
@@ -200,7 +203,7 @@ def _judge_exit(pod: RunningPod, deleted: float, grace: int, *, is_capped: bool)
     if not ends or not all(
         end.get("finishedAt") and end.get("reason") != "ContainerStatusUnknown" for end in ends.values()
     ):
-        return "its exit was not observed", None
+        return "the pod's exit was not observed", None
     killed = [
         name
         for name, end in ends.items()
@@ -212,7 +215,7 @@ def _judge_exit(pod: RunningPod, deleted: float, grace: int, *, is_capped: bool)
     if killed:
         # Native sidecars are signalled after the other containers, so they had no chance if one of those was killed.
         main = [each["name"] for each in at(pod.obj, "spec.containers") if each["name"] in killed]
-        return f"container {', '.join(main or killed)} is killed at the end of its grace period of {grace} s", True
+        return f"container {', '.join(main or killed)} is killed when its {grace} s grace period expires", True
     # 143 is the default action of SIGTERM, and what a JVM returns after its shutdown hooks.
     codes = sorted({int(end["exitCode"]) for end in ends.values()} - {0, 143})
     return f"exited with code {codes[0]}" if codes else "exited cleanly", False
@@ -223,4 +226,4 @@ def _failed(requests: Sequence[Request], endpoint: Endpoint) -> str:
 
 
 def _waiting(pod: RunningPod) -> str:
-    return one_line(waiting_reason(pod.obj), 200) or "its readiness probe fails"
+    return one_line(waiting_reason(pod.obj), 200) or "the readiness probe is failing"

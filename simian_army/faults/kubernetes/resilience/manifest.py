@@ -20,7 +20,7 @@ from simian_army.platforms.kubernetes.facts import at, items_at
 GATE = "simian-army.io/never-ready"
 LOOPBACK = "127.0.1.1"
 RATE, PARALLEL = 20, 4
-"""Requests per second, and the maximum number in flight, which keeps a slow endpoint from being overloaded."""
+"""The sidecar's request rate (per second) and concurrency limit. The limit avoids overloading a slow endpoint."""
 
 _PORT_SHIFT = 20000
 _LOW_PORTS = "net.ipv4.ip_unprivileged_port_start"
@@ -147,7 +147,8 @@ def _move_port(spec: Json, dependency: Dependency, port: int) -> bool:
 
     Return whether anything was rewritten.
 
-    The sidecar cannot listen on a port that the application has bound on all addresses.
+    This is needed if the application listens on the same port as the dependency, because the sidecar cannot also bind
+    that port.
     """
     address = re.compile(rf"(?<![-\w.])({'|'.join(map(re.escape, dependency.aliases))}):{port}(?![0-9])")
     before = deepcopy(spec)

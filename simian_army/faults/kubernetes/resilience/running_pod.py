@@ -26,7 +26,7 @@ STEP_TIMEOUT = 90.0
 """Seconds to wait for the sidecar to receive a step. This usually takes a second, at worst a kubelet sync period."""
 
 SILENCE = 30.0
-"""Seconds without a successful read, or without output from a running sidecar, after which a test gives up."""
+"""A test is aborted if the pod cannot be read, or its running sidecar logs nothing, for this many seconds."""
 
 
 class NotTested(SimianError):
@@ -140,7 +140,7 @@ class RunningPod(Struct):
     def node_time(self) -> float:
         """Estimate the current time on the node.
 
-        The estimate lags behind the node's clock by the latency of the fastest read of the sidecar's log.
+        The estimate is based on timestamps in the sidecar's log, so it lags by the shortest log delay seen so far.
         """
         return self.port.clock.monotonic() + (self._offset or 0.0)
 
@@ -168,7 +168,7 @@ class RunningPod(Struct):
             self.target, [{"op": "add", "path": pointer(("metadata", "annotations", STEP)), "value": value}]
         )
         if not self.wait_until(lambda: self.tick.step == self._step, STEP_TIMEOUT):
-            raise NotTested(f"the sidecar did not receive its next step within {STEP_TIMEOUT:g} s")
+            raise NotTested(f"the sidecar did not acknowledge the next test step within {STEP_TIMEOUT:g} s")
         return self.tick.step_began
 
     def delete(self, grace: int) -> bool:
@@ -199,7 +199,7 @@ class RunningPod(Struct):
                 self._read_log()
             else:
                 self._last_news = self.port.clock.monotonic()
-            problem = "its sidecar has stopped reporting"
+            problem = "the sidecar has stopped reporting"
         except Forbidden:
             raise
         except PlatformError as error:  # the kubelet serves no log while a container starts or is removed

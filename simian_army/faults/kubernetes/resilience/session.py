@@ -38,7 +38,7 @@ from simian_army.faults.kubernetes.resilience.running_pod import NotTested, Runn
 from simian_army.faults.kubernetes.resilience.workload import Workload
 
 CLEANUP_GRACE = 10
-"""Seconds that a test pod gets to shut down when its shutdown is not being tested."""
+"""The grace period, in seconds, for deleting a test pod outside the shutdown test."""
 
 _CANNOT_TEST = (NotTested, Refused, PlatformError)
 

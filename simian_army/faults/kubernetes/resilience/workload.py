@@ -25,9 +25,10 @@ _UNSUITABLE = {
 
 
 class Workload(Value):
-    """A workload as it runs now.
+    """The current state of the workload under test.
 
-    - ``obj``: the object that opted in. ``source``: the object whose template a patch must change.
+    - ``obj``: the target Deployment or Rollout. ``source``: the object that defines the pod template, to which
+      suggested patches apply. The two differ if a Rollout uses ``workloadRef``.
     - ``template``: the pod template of its current ReplicaSet.
     - ``replica_sets``: all ReplicaSets in its namespace, any of which could adopt a pod.
     """
@@ -54,7 +55,7 @@ def read_workload(port: KubernetesResiliencePort, fault: Fault) -> Workload:
         raise Refused(_UNSUITABLE[target.kind])
     obj = source = running = read_target(port, fault)
     if _is_flagger_primary(obj):
-        raise Refused(f"Flagger manages this Deployment; test its source, {target.name.removesuffix('-primary')}")
+        raise Refused(f"Flagger manages this Deployment; test {target.name.removesuffix('-primary')} instead")
     if reference := at(obj, "spec.workloadRef.name"):
         source = port.find_by_name("deployment", target.scope, str(reference)) or obj
     primary = port.find_by_name("deployment", target.scope, f"{target.name}-primary")
@@ -97,17 +98,17 @@ def _current_template(running: Json, replica_sets: Sequence[Json]) -> dict[str, 
 
 def _strategy_problems(running: Json) -> Iterator[str]:
     if at(running, "spec.strategy.type") == "Recreate":
-        yield "its strategy is Recreate, which suggests that two of its pods must not run at the same time"
+        yield "the workload uses the Recreate strategy, so running an extra pod may be unsafe"
     if any(at(running, f"spec.strategy.{kind}.maxSurge") in _NO_SURGE for kind in ("rollingUpdate", "canary")):
-        yield "its maxSurge is 0, which forbids an extra pod"
+        yield "the workload's maxSurge is 0, which does not allow an extra pod"
 
 
 def _pod_problems(port: KubernetesResiliencePort, namespace: str, template: Json) -> Iterator[str]:
     containers = containers_of(template)
     if at(template, "spec.hostNetwork"):
-        yield "its pods use the host network, so a test pod cannot be isolated"
+        yield "the workload uses the host network, so a test pod cannot be isolated"
     if any(each.get("hostPort") for container in containers for each in items_at(container, "ports")):
-        yield "its pods use a host port, so a test pod would receive traffic"
+        yield "the workload uses a host port, so a test pod would receive traffic"
     mounts = [mount for container in containers for mount in items_at(container, "volumeMounts")]
     written = {mount.get("name") for mount in mounts if not mount.get("readOnly")}
     for volume in items_at(template, "spec.volumes"):
@@ -116,4 +117,4 @@ def _pod_problems(port: KubernetesResiliencePort, namespace: str, template: Json
             claim = port.find_by_name("persistentvolumeclaim", namespace, str(name)) or {}
             is_exclusive = _SHARED_ACCESS.isdisjoint(at(claim, "spec.accessModes") or ())
         if is_exclusive:
-            yield f"its volume {volume.get('name')} is meant for a single writer, so a test pod cannot share it"
+            yield f"volume {volume.get('name')} is meant for a single writer, so a test pod cannot share it"

@@ -64,10 +64,12 @@ class TrafficPolicyRoutes(Routes):
             place = backend.get("namespace", fault.target.scope)
             if place != fault.target.scope or not is_service(backend, "Service"):
                 name = f"{backend.get('kind', 'Service')} {place}/{backend.get('name')}"
-                problem = f"a route points to the {name}, but the affected pods can be determined only for Services"
-                raise Refused(f"{fault.target}: {problem} in the same namespace; choose another policy")
+                problem = f"a route points to {name}, but only Services in the policy's namespace are supported"
+                raise Refused(f"{fault.target}: {problem}; choose another policy")
         if not backends:
-            raise Refused(f"{fault.target}: its routes have no backend Service, so no requests would be affected")
+            raise Refused(
+                f"{fault.target}: the policy's routes have no backend Service, so no requests would be affected"
+            )
         return dict.fromkeys(str(backend["name"]) for backend in backends)
 
     def _routes(self, port: KubernetesNearPort, fault: Fault) -> Iterator[Json]:
@@ -76,9 +78,9 @@ class TrafficPolicyRoutes(Routes):
         named = [*items_at(self.obj, ("spec", "targetRefs")), *([single] if single else [])]
         others = [str(target.get("kind")) for target in named if str(target.get("kind")).lower() not in ROUTE_KINDS]
         if others or value_at(self.obj, ("spec", "targetSelectors")):
-            problem = f"it applies to {f'a {others[0]}' if others else 'routes selected by label'}"
+            problem = f"the policy applies to {f'a {others[0]}' if others else 'routes selected by label'}"
             fix = "choose a policy whose targetRefs name only HTTPRoutes and GRPCRoutes"
-            raise Refused(f"{fault.target}: {problem}, so unknown workloads could be affected; {fix}")
+            raise Refused(f"{fault.target}: {problem}, so the affected workloads cannot be determined; {fix}")
         for kind in dict.fromkeys(str(target["kind"]).lower() for target in named):
             present = {route["metadata"]["name"]: route for route in port.list_namespace(kind, fault.target.scope)}
             for name in (target["name"] for target in named if str(target["kind"]).lower() == kind):
@@ -91,7 +93,9 @@ class TrafficPolicyRoutes(Routes):
         accepted = [condition for condition in self.conditions() if condition.get("type") == "Accepted"]
         if not accepted:
             problem = "no gateway has accepted the policy, so it has no effect"
-            raise Refused(f"{fault.target}: {problem}; check that its routes are attached to a running gateway")
+            raise Refused(
+                f"{fault.target}: {problem}; check that the policy's routes are attached to a running gateway"
+            )
         for condition in accepted:
             if condition.get("status") != "True":
                 reason = condition.get("message") or condition.get("reason")

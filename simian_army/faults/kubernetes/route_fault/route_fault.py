@@ -108,7 +108,9 @@ class RouteFault(KubernetesFault):
         routes = ROUTES[fault.target.kind](obj)
         routes.expect_in_use(self.port, fault, self._services(fault, routes))
         if taken := [field.pointer for field in routes.fault_fields() if field.value is not None]:
-            raise Refused(f"{fault.target} already has a fault in {taken[0]}; remove it, or choose another target")
+            raise Refused(
+                f"{fault.target} already configures fault injection at {taken[0]}; remove it or choose another target"
+            )
         new_fault = routes.to_json(_request_fault(**params))
         self.port.try_patch(fault.target, _add_fault(routes, new_fault))
         return {"fault": new_fault, "owners": owners_to_undo(obj, routes.path)}
@@ -145,7 +147,7 @@ class RouteFault(KubernetesFault):
         routes, wanted = ROUTES[fault.target.kind](obj), (fault.undo or {}).get("fault")
         faults = [field.value for field in routes.fault_fields()]
         count = sum(value == wanted for value in faults)
-        in_place = f"{count} of {len(faults)} fields have our fault"
+        in_place = f"{count} of {len(faults)} fault injection fields have the injected value"
         if not count or not marks.is_marked(obj):
             return marks.marked_evidence(in_place, is_changed=bool(count), is_marked=marks.is_marked(obj))
         conditions = routes.conditions()
@@ -183,13 +185,19 @@ def _is_current(condition: Json, obj: Json) -> bool:
 
 
 def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch:
-    """Return a patch that removes each route's fault field, provided that it still holds a value from ``ours``."""
+    """Return a patch that removes each fault field that still holds one of the injected values (``ours``)."""
     fields = [field for field in ROUTES[fault.target.kind](obj).fault_fields() if field.value is not None]
     removed = [field for field in fields if field.value in ours]
     summary = (
-        f"fault removed from {', '.join(field.pointer for field in removed)}" if removed else "our fault is not present"
+        f"fault removed from {', '.join(field.pointer for field in removed)}"
+        if removed
+        else "the injected fault is not present"
     )
-    kept = f"; {len(fields) - len(removed)} changed by another writer" if len(removed) < len(fields) else ""
+    kept = (
+        f"; {len(fields) - len(removed)} set by another user or controller and left as is"
+        if len(removed) < len(fields)
+        else ""
+    )
     return UndoPatch([{"op": "remove", "path": field.pointer} for field in removed], summary + kept)
 
 
@@ -198,5 +206,5 @@ def _expect_no_controller(fault: Fault, obj: Json) -> None:
     for owner in items_at(obj, ("metadata", "ownerReferences")):
         if owner.get("controller") is True:
             name = f"{owner.get('kind')} {owner.get('name')}"
-            problem = f"it is owned by the {name}, whose controller would remove the fault immediately"
+            problem = f"the resource is owned by {name}, whose controller would remove the fault immediately"
             raise Refused(f"{fault.target}: {problem}; choose a target without an owner")

@@ -38,7 +38,7 @@ class RouteField(Value):
 class Routes(Value):
     """The routes of a custom resource at the time it was read.
 
-    ``path`` locates the field whose ownership Kubernetes tracks in ``managedFields``.
+    ``path`` is the field that the fault changes. It is used to look up that field's owners in ``managedFields``.
     """
 
     obj: Json
@@ -83,11 +83,11 @@ def read_services(port: KubernetesNearPort, fault: Fault, names: Collection[str]
     present = {service["metadata"]["name"]: service for service in port.list_namespace("service", fault.target.scope)}
     for name in names:
         if name not in present:
-            raise Refused(f"{fault.target} routes to the Service {name}, which does not exist in its namespace")
+            raise Refused(f"{fault.target} routes to the Service {name}, which does not exist in the same namespace")
         expect_unmarked(f"{fault.target} routes to the Service {name}", present[name])  # its selector may be changed
         if not value_at(present[name], ("spec", "selector")):
             problem = "which has no selector, so the affected pods are unknown"
-            raise Refused(f"{fault.target} routes to the Service {name}, {problem}; choose a route that leads to pods")
+            raise Refused(f"{fault.target} routes to the Service {name}, {problem}; choose another target")
     return [present[name] for name in names]
 
 

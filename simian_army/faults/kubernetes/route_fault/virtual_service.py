@@ -24,7 +24,7 @@ MODE, WAYPOINT = "istio.io/dataplane-mode", "istio.io/use-waypoint"
 """The labels that configure Istio's ambient mode on namespaces, Services and pods."""
 
 ARGO_ROLLOUTS = "rollouts-controller"
-"""The field manager of Argo Rollouts. It stays an owner of the routes after a rollout (argo-rollouts#3854)."""
+"""Argo Rollouts' name in ``managedFields``. Its entry remains even after a rollout ends (argo-rollouts#3854)."""
 
 
 class VirtualServiceRoutes(Routes):
@@ -61,7 +61,7 @@ class VirtualServiceRoutes(Routes):
             for destination in items_at(route, ("route",))
         ]
         if not hosts:
-            problem = "it has no HTTP route to a Service, and Istio supports faults only on HTTP routes"
+            problem = "Istio can inject faults only into HTTP routes to a Service, and none were found"
             raise Refused(f"{fault.target}: {problem}; choose a VirtualService with HTTP routes")
         return dict.fromkeys(_service_name(fault, host) for host in hosts)
 
@@ -80,8 +80,8 @@ class VirtualServiceRoutes(Routes):
                 shared = [parent["name"] for parent in references(route, "parentRefs") if is_service(parent)]
                 if not services.isdisjoint(shared):
                     name = f"{kind} {route['metadata']['name']}"
-                    problem = f"the {name} applies to the same Service, and Istio does not define which route wins"
-                    raise Refused(f"{fault.target}: {problem}; remove one of the two")
+                    problem = f"{name} applies to the same Service, so Istio may use it instead"
+                    raise Refused(f"{fault.target}: {problem}; remove either that route or the VirtualService")
 
     def conditions(self) -> list[Json]:
         return list(items_at(self.obj, ("status", "conditions")))
@@ -92,7 +92,7 @@ def _service_name(fault: Fault, host: str) -> str:
     name, _, domain = host.partition(".")
     if domain in ("", f"{fault.target.scope}.svc.cluster.local"):
         return name
-    problem = f"it routes to {host}, but the affected pods can be determined only for Services in its own namespace"
+    problem = f"a route points to {host}, but only Services in the VirtualService's namespace are supported"
     raise Refused(f"{fault.target}: {problem}; use Service names without a domain, or choose another VirtualService")
 
 

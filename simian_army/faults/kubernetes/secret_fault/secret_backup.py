@@ -21,7 +21,7 @@ RUN_LABEL = "simian-army/kept"
 """The label that identifies a backup Secret. Its value is the run ID."""
 
 FLEET_LABEL = "simian-army/kept-by"
-"""The label that identifies the fleet that created a backup."""
+"""The label that records which fleet (Simian Army installation) created a backup."""
 
 SOURCE_ANNOTATION = "simian-army/kept-of"
 """The annotation that records which Secret and key a backup came from, as NAME/KEY. It is informational only."""
@@ -109,8 +109,8 @@ def _instructions(backup: Target) -> str:
     restore = f"{kubectl('patch secret {} -n {} --type=merge -p', name, backup.scope)} '{patch}'"
     delete = kubectl("delete secret {} -n {}", backup.name, backup.scope)
     return (
-        f"the Secret {backup.scope}/{backup.name} still holds the original value of key {key} in the Secret {name}, "
-        f"which secret-fault (run {run}) changed. Restore the value unless it has already been restored or replaced, "
-        "then delete the backup:\n"
+        f"secret-fault (run {run}) changed key {key} of the Secret {name}, and the original value is still backed up "
+        f"in the Secret {backup.scope}/{backup.name}. Restore the value unless it has already been restored or "
+        "replaced, then delete the backup:\n"
         f"    {restore}\n    {delete}"
     )

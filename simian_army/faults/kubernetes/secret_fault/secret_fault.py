@@ -55,10 +55,10 @@ TYPES = (
     "kubernetes.io/dockercfg",
     "kubernetes.io/dockerconfigjson",
 )
-"""The Secret types that pods use. Other types serve Ingresses, Helm or Kubernetes, with an unknown blast radius."""
+"""The supported Secret types. Others are used by Ingresses, Helm or Kubernetes, so their blast radius is unknown."""
 
 _UNKNOWN_VALUE = "?"
-"""A placeholder for the original value until it is read from the backup. It is invalid base64, so it cannot collide."""
+"""Stands in for the original value until the backup is read. It is not valid base64, so no real value equals it."""
 
 
 class SecretFault(KeyFault):
@@ -96,7 +96,7 @@ class SecretFault(KeyFault):
         if kind not in TYPES:
             raise Refused(f"{fault.target} has the type {kind}; the supported types are {', '.join(TYPES)}")
         if RUN_LABEL in (value_at(secret, ("metadata", "labels")) or {}):
-            raise Refused(f"{fault.target} is a backup that another {self.name} run needs")
+            raise Refused(f"{fault.target} is a backup created by another {self.name} run, so it cannot be a target")
         expect_mutable(fault, secret)
         before = value_at(secret, ("data", key))
         if not isinstance(before, str):
@@ -157,10 +157,8 @@ class SecretFault(KeyFault):
             if not is_original and (
                 change.is_on(secret) or shares_lines(change.text(value), change.text(change.after))
             ):
-                problem = (
-                    f"the Secret {_backup_place(fault, mark)}, which held the original value, is gone or was changed"
-                )
-                detail = f"{problem}; restore {change} manually, and the fault's mark will then be removed"
+                problem = f"the backup Secret {_backup_place(fault, mark)} was deleted or modified"
+                detail = f"{problem}; restore {change} manually so that the revert can complete"
                 return Evidence(holds=False, detail=detail, code=Code.EDIT_CONFLICT)
         restored = restore_field(self.port, fault, mark, change)
         if restored.holds:
@@ -209,7 +207,9 @@ def _fit_to_type(fault: Fault, secret: Json, after: str | None) -> str | None:
     """
     kind, key = secret.get("type", "Opaque"), fault.params["key"]
     if kind == "kubernetes.io/ssh-auth" and key == "ssh-privatekey" and not after:
-        raise Refused(f"{fault.target}: a Secret of type {kind} needs {key}; set `value` to a different SSH key")
+        raise Refused(
+            f"{fault.target}: a Secret of type {kind} requires a non-empty {key}; set `value` to a different SSH key"
+        )
     if kind == "kubernetes.io/basic-auth" and after is None and not _has_other_login(secret, key):
         raise Refused(f"{fault.target}: a Secret of type {kind} needs a username or password; use `change: empty`")
     if key != _DOCKER_KEYS.get(kind):
