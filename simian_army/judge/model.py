@@ -97,11 +97,13 @@ class Rules(Value):
     def __post_init__(self) -> None:
         if not (0 < self.false_stops < 1 and 0 < self.coverage <= 1 and self.planned >= 0 and self.gap > 0):
             raise ValueError(
-                f"invalid {self}: `false_stops` and `coverage` must be fractions, "
-                "and `planned` and `gap` must be counts"
+                f"invalid {self}: `false_stops` must be in (0, 1), `coverage` in (0, 1], "
+                "`planned` non-negative, and `gap` positive"
             )
         if not 0 <= self.fail_score < self.pass_score <= 100:
-            raise ValueError(f"invalid {self}: `fail_score` must be below `pass_score`, and both must be from 0 to 100")
+            raise ValueError(
+                f"invalid {self}: `fail_score` must be below `pass_score`, and both must be between 0 and 100"
+            )
 
 
 class Interim(Value):

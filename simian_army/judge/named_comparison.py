@@ -25,10 +25,10 @@ from simian_army.judge.repeated_looks import judge_so_far
 from simian_army.judge.two_releases import Compared
 
 MOST_METRICS = 1000
-"""The maximum number of series in a named comparison. More cannot be judged before a rollout tool times out."""
+"""The maximum number of series in a named comparison. With more, the calling rollout tool would time out."""
 
 GAP = 4
-"""After this many consecutive samples without data, later samples belong to another release with the same name."""
+"""A release has ended once this many consecutive samples have no data. Any later data is treated as a new release."""
 
 _STRING = r'"(?:\\.|[^"\\])*"?'  # an unclosed string also matches, which keeps the search linear
 
@@ -170,7 +170,7 @@ class NamedComparison(Value):
         if any(not source.missing or source.missing[n] is None for n in self._witnesses()):
             return f"{source} {absent}"
         fix = "add a metric that has data only while the release runs, such as (errors or vector(0)) / requests"
-        defaults = "returns only default values, as it would for a release that does not exist"
+        defaults = "returns only default values, which do not prove that the release is running"
         return f"{source} {absent}, or {defaults}: {fix}"
 
 

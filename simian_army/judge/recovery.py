@@ -38,7 +38,7 @@ class Recovery(Value):
 class MetricRecovery:
     """Tracks one metric's recovery after a fault.
 
-    Once enough recent samples are normal, ``recovered`` is the number of the first of those normal samples.
+    Once enough recent samples are normal, ``recovered`` is the position of the first of those normal samples.
     ``without_data`` is the number of consecutive samples, up to the latest one, that have no data.
     """
 
@@ -81,4 +81,4 @@ class MetricRecovery:
         """Explain why the metric does not count as recovered."""
         if not self.present:
             return f"{self.metric.name}: no data after the fault"
-        return f"{self.metric.name}: worse than before in {self.worse} of {self.present} samples after the fault"
+        return f"{self.metric.name}: {self.worse} of {self.present} samples after the fault were worse than before it"

@@ -32,7 +32,10 @@ FALSE_PASSES = 0.05
 """The accepted probability of passing a metric that has regressed by ``RULED_OUT`` times its threshold, or more."""
 
 RULED_OUT = 3.0
-"""A pass rules out this multiple of the threshold. Ruling out the threshold itself would take hours."""
+"""A metric passes once the data rules out a regression of this many times its threshold.
+
+Ruling out a regression as small as the threshold itself would take hours of data.
+"""
 
 EFFECTS = (1.0, 4.0)
 """The effect sizes that the E-value is tuned for, in standard deviations of a sample: a small and a large one."""
@@ -41,7 +44,7 @@ MOST_ALIKE = 0.8
 """The cap on the estimated autocorrelation."""
 
 LATEST = 3
-"""A metric does not pass while the mean of this many latest samples suggests that a regression has just started."""
+"""The number of recent samples to check for a regression that has just started. Such a regression prevents a pass."""
 
 
 def judge_so_far(
@@ -62,7 +65,7 @@ def _decide(metric: Metric, new: Series, old: Series, rules: Rules, threshold: f
     conclusion = conclude_metric(metric, new, old, rules, 1)
     result = conclusion.result
     if (past := _past_limit(metric, new)) is not None:
-        reason = f"affected members reached {past:.3g} in two consecutive samples; the limit is {metric.limit:g}"
+        reason = f"reached {past:.3g} on affected members in two consecutive samples; the limit is {metric.limit:g}"
         is_fatal = result.status == "harmed" and conclusion.is_past_fatal
         return replace(result, status="harmed", reason=reason, is_fatal=is_fatal)
     pairs = [pair for pair in zip(new, old, strict=True) if difference(metric, *pair) is not None]

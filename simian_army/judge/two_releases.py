@@ -24,13 +24,13 @@ USUAL = Allowance()
 """The default threshold, which allows a 10 % increase."""
 
 NOTHING = "nothing"
-"""Kayenta's default allowance: every statistically significant change counts."""
+"""Shown as the allowed change for metrics that use Kayenta's presets, where any significant regression counts."""
 
 FEW = 4
 """With up to this many metrics, one failing metric fails the release, and one inconclusive metric prevents a pass.
 
-Under that rule, 83 % of harmless releases pass with one metric, 52 % with 4 and 15 % with 10, which is too few to be
-useful. With 5 or more, the score tolerates one inconclusive metric in 5: 84 % pass with 5, and 80 % with 10.
+This strict rule does not scale: it passes 83 % of harmless releases with one metric, 52 % with 4, and only 15 % with
+10. With 5 or more metrics, one in 5 may therefore be inconclusive, which passes 84 % with 5 metrics and 80 % with 10.
 """
 
 
@@ -106,7 +106,7 @@ def add_to_history(compared: Compared, store: HistoryStore, naming: Naming, now:
     store.add(replace(totals.entry, at=now, digest=digest))
     if good and known.good != history.good:
         store.name_good(good)
-    begins = () if history.entries else ("started a new history with this comparison",)
+    begins = () if history.entries else ("this comparison is the first entry in the release history",)
     losses = replace(totals.losses, notes=(*begins, *names.notes, *totals.losses.notes))
     return replace(compared, judgement=totals.judgement, losses=losses)
 

@@ -18,7 +18,7 @@ from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_
 from simian_army.ledger.rows import from_row, read_attempt_data, to_phase, to_timestamp
 
 MOST_KEPT = 5_000
-"""The cache size up to which no fault is evicted, even if no guard needs it. Each fault takes half a kilobyte."""
+"""Faults that guards no longer need are not evicted until the cache exceeds this size. Each takes about 0.5 kB."""
 
 _PAGE = 500  # rows per batch
 

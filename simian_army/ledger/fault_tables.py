@@ -159,7 +159,7 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 
 
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
-    """Return a ledger row number after which this monkey has no faults with a failed outcome; 0 if it never had any.
+    """Return an upper bound for the row number of this monkey's latest failed outcome, or 0 if it has none.
 
     Each failure is either still in the outcomes table, or has been cleared by `simian analyse`. For a cleared failure,
     the row of the analysis is used, because it always comes after the failure.

@@ -107,7 +107,9 @@ class HeadFile:
         except (ValueError, TypeError, KeyError) as error:
             raise LedgerError(f"the head file {self.path} is damaged") from error
         if not is_signed:
-            raise LedgerError(f"the head file {self.path} was forged: it was not written with this fleet key")
+            raise LedgerError(
+                f"the head file {self.path} is not signed with the configured fleet key and may be forged"
+            )
         return head
 
     def _sign(self, head: Head) -> str:

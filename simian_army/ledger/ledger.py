@@ -42,7 +42,7 @@ from simian_army.ledger.url import parse_url
 from simian_army.ledger.verify import find_problems
 
 DEFAULT_LOOK_BACK = timedelta(days=8)
-"""The default period of past faults that guards see when ``reserve`` checks a fault again."""
+"""How much fault history ``reserve`` passes to the guards by default, when it rechecks a new fault."""
 _PAGE = 500  # rows, or targets, per batch
 _SEARCHED_AT_ONCE = 50_000
 """The number of rows that one unindexed search covers. PostgreSQL scans this many well within the timeout."""
@@ -125,7 +125,7 @@ class SqlLedger(Struct):
         """
         database = _open_database(url, read_only=True)
         if database.file and not database.file.is_file():
-            raise LedgerError(f"there is no file {database.file}")
+            raise LedgerError(f"the ledger file {database.file} does not exist")
         ledger = cls(database, key, HeadFile(head, key))
         try:
             with database.read() as connection:
@@ -451,7 +451,7 @@ class SqlLedger(Struct):
             f"`{simian('audit verify')}` to find the modified row"
         )
         raise LedgerError(
-            f"the newest row of the ledger {self.database.label} was not written with this fleet key: {hint}"
+            f"the newest row of the ledger {self.database.label} is not signed with the configured fleet key: {hint}"
         )
 
     def _begin_missing_head(self, newest: Row) -> None:
@@ -476,7 +476,7 @@ def _open_database(text: str, *, read_only: bool = False) -> Database:
 
 def _default_head(database: Database) -> Path:
     if database.file is None:
-        raise LedgerError(f"the ledger {database.label} is not a file: pass the path of the head file")
+        raise LedgerError(f"the ledger {database.label} is not an SQLite file, so a head file path is required")
     return beside(database.file, "head")
 
 

@@ -13,7 +13,7 @@ from simian_army.ledger.ledger import SqlLedger
 from simian_army.ledger.verify import find_problems
 
 Progress: TypeAlias = Callable[[int], None]
-"""A callback that receives the number of events read and written."""
+"""A progress callback, called with the number of events copied so far."""
 
 TABLES: Mapping[str, Sequence[str]] = {
     "events": (
@@ -50,7 +50,7 @@ def copy_ledger(old: SqlLedger, new: SqlLedger, progress: Progress) -> Sequence[
             problems = find_problems(connection, new.key, head_file)
             if problems and not _is_same(old, connection):
                 raise LedgerError(
-                    f"nothing was copied: the copy in {new.database.label} would differ from the original"
+                    f"nothing was copied: the copy in {new.database.label} failed verification and was rolled back"
                 )
     _copy_head(old, new)
     return problems

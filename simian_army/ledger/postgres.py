@@ -52,7 +52,7 @@ SELECT set_config('statement_timeout', %s, false),
        CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', false) END
 """
 _WRITE_LOCK = "SELECT pg_advisory_xact_lock(1936290157, hashtext(coalesce(current_schema(), '')))"
-"""Takes the writer lock until the transaction ends. The number spells "sima", and each schema has its own lock."""
+"""Takes the writer lock until the transaction ends. The lock key is "sima" in ASCII plus a hash of the schema."""
 
 T = TypeVar("T")
 

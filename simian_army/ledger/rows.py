@@ -60,7 +60,7 @@ def to_row(event: AuditEvent) -> Row:
 _new_event = constructor(AuditEvent)
 
 to_phase: Callable[[str], Phase] = cache(Phase)
-"""Returns the phase with a stored name, without the overhead of calling an enum for each row."""
+"""Converts a stored phase name to a ``Phase``. It is cached, because calling the enum for every row is slow."""
 
 
 def from_row(row: Row) -> AuditEvent:

@@ -41,7 +41,11 @@ EVENTS = (
     "CREATE INDEX ix_events_target ON events (target, seq)",
     "CREATE INDEX ix_events_name ON events (name)",
 )
-"""One row per event. ``leashed`` and ``embedded`` are integers, not booleans, so that verify detects a 2."""
+"""The events table, with one row per event.
+
+The flags ``leashed`` (dry run) and ``embedded`` are stored as integers. If they were read as booleans, verification
+would not notice that a 1 had been changed to a 2.
+"""
 
 APPEND_ONLY = {
     "sqlite": tuple(
@@ -83,10 +87,10 @@ LINES = (
         PRIMARY KEY (run, target)
     )""",
 )
-"""The table of faults that await their outcome (``judged`` is 0) or failed (``judged`` is the JUDGED row).
+"""The outcomes table, which lists faults that have not been judged yet or have failed.
 
-A failure stops the fault's group until the run is analysed. ``seq`` is the row of INTENDED. Faults from before this
-table existed are not listed.
+A failure blocks further faults in its group until the run is analysed. ``seq`` is the row number of the INTENDED event,
+and ``judged`` is that of the JUDGED event, or 0 if there is none yet. Faults that predate this table are not listed.
 """
 
 VERSION = (
@@ -97,7 +101,7 @@ VERSION = (
     )""",
     "INSERT INTO alembic_version VALUES ('')",
 )
-"""The latest applied schema revision. The table is named after the migration tool of the earliest ledgers."""
+"""The table that stores the schema revision. Its name comes from Alembic, which early versions used for migrations."""
 
 NEWEST = "0002"
 

@@ -101,12 +101,12 @@ class FileSpool(Value):
         fields = json.loads(line)
         row, signature = fields["event"], str(fields["mac"])
         if not hmac.compare_digest(signature.encode(errors="replace"), self._sign(row).encode()):
-            raise ValueError("it was not written with this fleet key, or was changed afterwards")
+            raise ValueError("invalid signature: the event was modified, or signed with a different fleet key")
         return from_row({**row, "hash": ""})
 
     def _report_damage(self, line: str, reason: str) -> AuditEvent:
         detail = (
-            f"a spooled event cannot be read ({reason}). It may be the record of a fault's revert. The line starts "
+            f"a spooled event cannot be read ({reason}). The result of a revert may have been lost. The line starts "
             f"with {line[:MAX_SHOWN]!r} and was saved in {self.path.name}.damaged"
         )
         data = EndData(detail=detail, fault="", reason="spool")

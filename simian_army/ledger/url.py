@@ -22,7 +22,7 @@ _PATTERN = re.compile(
 
 
 _DRIVERS = {"sqlite": "pysqlite", "postgresql": "psycopg"}
-"""The driver for each database. A URL may name this driver but no other, such as one that encrypts the file."""
+"""The supported driver for each database. A URL that names any other driver is rejected."""
 
 
 class DatabaseUrl(Value):

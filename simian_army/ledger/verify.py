@@ -62,7 +62,7 @@ def _check_row(row: Row, key: bytes, last_seq: int, last_hash: str) -> list[str]
     elif row["previous"] != last_hash:
         problems.append(f"row {seq}: does not link to row {last_seq}, so the rows were reordered or one was edited")
     if not has_valid_hash(key, row):
-        problems.append(f"row {seq}: edited or forged (its hash is not valid for its content and the fleet key)")
+        problems.append(f"row {seq}: edited or forged (its hash cannot be verified with the configured fleet key)")
     return problems
 
 
@@ -85,11 +85,11 @@ def _check_head(head: Head, last_seq: int, hash_at_head: str) -> list[str]:
             )
         ]
     if head.seq and hash_at_head != head.hash:
-        return [f"row {head.seq}: does not match the head file"]
+        return [f"row {head.seq}: its hash does not match the head file"]
     return []
 
 
 def _compare_table(name: str, stored: Mapping[FaultKey, object], expected: Mapping[FaultKey, object]) -> list[str]:
     """Return one line for each row of a derived table that does not match the events."""
     wrong = sorted(key for key in {*stored, *expected} if stored.get(key) != expected.get(key))
-    return [f"{name}: run {run} on {target} does not match the events" for run, target in wrong]
+    return [f"{name}: the row for run {run} on {target} does not match the ledger's events" for run, target in wrong]

@@ -9,7 +9,7 @@ from simian_army.core.values import Value
 from simian_army.results.coverage import NOT_OPTED_IN, STATES, Coverage
 
 REFRESH = 300.0
-"""Seconds between coverage refreshes. Each lists all workloads, so it happens only if the metrics are scraped."""
+"""Seconds between coverage refreshes. A refresh lists all workloads, so it runs only if metrics are scraped."""
 
 
 class CoverageCounts(Value):

@@ -13,7 +13,7 @@ from simian_army.core.payloads import FindingData, RunData, TargetRow
 
 
 class FindingLabels(NamedTuple):
-    """The labels that findings are counted by. ``namespace`` is ``account/region`` on AWS, and empty for a node."""
+    """The Prometheus labels of a finding. ``namespace`` is ``account/region`` on AWS, and empty for a node."""
 
     namespace: str
     rule: str

@@ -103,7 +103,7 @@ def _denials_by_guard(data: SummaryData) -> list[str]:
     denials = [(verdict.guard, f"{selected.name}: {verdict.reason}") for selected, verdict in data.denials()]
     first = dict(reversed(denials))
     counts = Counter(guard for guard, _ in denials).most_common()
-    return [f"{count} denied by {guard}, such as {first[guard]}" for guard, count in counts]
+    return [f"{count} denied by {guard}, for example {first[guard]}" for guard, count in counts]
 
 
 def _describe_skipped(row: IneligibleRow) -> str:

@@ -182,7 +182,7 @@ class Metrics:
         )
         yield GaugeMetricFamily(
             "simian_stopped_lines",  # the released name; "lines" means groups
-            "Number of groups that receive no faults until a failed run is analysed",
+            "Number of target groups in which faults are paused until a failed run is analysed",
             self.open_counts.stopped_groups(),
         )
         if self.agent_status:
@@ -227,7 +227,7 @@ def _read_agent_status(agent_status: AgentStatus, monkey_label: BoundedLabel) ->
         heartbeat.add_metric((), heartbeat_age)
     yield heartbeat
     is_halted, has_ledger = agent_status.is_halted(), not agent_status.ledger_trouble()
-    yield GaugeMetricFamily("simian_halted", "1 if the fleet is halted or a halt source cannot be read", int(is_halted))
+    yield GaugeMetricFamily("simian_halted", "1 if the fleet is halted or its halt status is unknown", int(is_halted))
     yield GaugeMetricFamily("simian_ledger_reachable", "1 if the ledger is reachable", int(has_ledger))
     next_fires = GaugeMetricFamily(
         "simian_next_fire_timestamp_seconds", "Time of the monkey's next scheduled run", labels=("monkey",)
@@ -262,7 +262,7 @@ class _WithoutCreationTimes(Collector):
 def _count_denials(event: AuditEvent) -> Mapping[str, float]:
     """Return the number of targets that each guard denied.
 
-    A FIRED event counts the run's candidates, and a DENIED event counts its selected targets.
+    A FIRED event reports the denials among a run's candidates, and a DENIED event those among its selected targets.
     """
     counts = Count[str]()
     if event.phase is Phase.FIRED:

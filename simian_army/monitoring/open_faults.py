@@ -29,7 +29,10 @@ from simian_army.core.values import Value, replace
 MAX_OPEN = 10_000  # the most active faults that are tracked; budgets allow far fewer
 
 SHOWN_AFTER = 120.0
-"""Seconds that a workload still counts as affected after a fault, so that a scrape every minute sees short faults."""
+"""How long a workload is still reported as affected after its fault ends, in seconds.
+
+Without this delay, a short fault could start and end between two Prometheus scrapes.
+"""
 
 FaultKey: TypeAlias = tuple[str, str]
 """Identifies a fault by its run id and target id."""

@@ -21,10 +21,10 @@ DRAWN = 12
 """The maximum number of metrics whose values are stored."""
 
 POINTS = 120
-"""The maximum number of points per series. Longer series are averaged down."""
+"""The maximum number of points per series. Longer series are downsampled by averaging."""
 
 MOST_EVIDENCE = 1e12
-"""The cap on stored E-values, because JSON cannot represent infinity."""
+"""The cap on stored E-values (the statistical evidence of harm). JSON cannot represent an infinite value."""
 
 
 class History(Struct):

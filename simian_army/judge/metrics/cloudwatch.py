@@ -129,7 +129,7 @@ def _results(client: RegionClient, queries: Sequence[object], buckets: Buckets) 
         if not token:
             return
         if token in tokens:
-            raise PlatformError("CloudWatch keeps returning the same page")
+            raise PlatformError("cannot read all results: CloudWatch returned the same pagination token twice")
         tokens.add(token)
         page = {"NextToken": token}
 
@@ -169,7 +169,9 @@ def from_cloudwatch(metrics: Sequence[str], statistic: str, releases: Releases, 
         UsageError: an argument is invalid.
     """
     if buckets.length % 60:
-        raise UsageError(f"CloudWatch needs an interval of whole minutes, not {buckets.length:g} s: use --every 1m")
+        raise UsageError(
+            f"the interval is {buckets.length:g} s, but CloudWatch requires a multiple of 60 s: use --every 1m"
+        )
     dimensions = {release: _dimensions(release) for release in releases}
     client = _region_client(SystemClock())
 

@@ -20,10 +20,10 @@ _SELECTED = r"(?<![\w:])([a-zA-Z_:][\w:]*)\s*\{"
 _RATE = r"\b(rate|irate|increase|delta|idelta|deriv|changes|resets)\s*\("
 
 ENOUGH = 10
-"""The number of increases after which a series of integers looks like a counter."""
+"""A steadily rising series of integers is treated as a counter once it has increased this many times."""
 
 FEWEST = 3
-"""The number of increases after which the server is queried for the metric's type."""
+"""A series that has increased this many times may be a counter, so its type is looked up on the server."""
 
 
 def raw_counter(query: str) -> str:
@@ -54,10 +54,10 @@ def refuse_counter(
     if not all(_rises(values) >= FEWEST for values in groups):
         return
     if all(_rises(values) >= ENOUGH and _is_whole(values) for values in groups):
-        fix = "compare its rate() instead, or, if it is a gauge such as memory, divide it by 1e6 to bypass this check"
+        fix = "compare its rate() instead. If it is a gauge, divide it by 1e6, because this check only flags integers"
         raise UsageError(f"{name} looks like a counter, which grows with uptime: {fix}")
     if counter := find_counter():
-        fix = f"compare rate({counter}{{...}}[1m])"
+        fix = f"compare rate({counter}{{...}}[1m]) instead"
         raise UsageError(f"{name} reads the counter {counter}, which resets to 0 when a process restarts: {fix}")
 
 

@@ -57,7 +57,7 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     count = max(int((found[-1] - start) // length) + 1 for found, start in zip(times, starts, strict=True))
     if count > MOST_BUCKETS:
         raise UsageError(
-            f"{affected} and {unaffected} have up to {count} samples each, but the limit is {MOST_BUCKETS}"
+            f"{affected} and {unaffected} span {count} sampling intervals, but the limit is {MOST_BUCKETS}"
         )
     new, old = (
         {name: Buckets(start, length, count).fill(_converted(group.get(name, ()), units[name])) for name in names}
@@ -67,7 +67,7 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     if is_request_log:
         notes.append(f"rows are unevenly spaced and under 1 s apart, so they are averaged over {length:g} s intervals")
     if with_units := [f"{name} in {unit.name}" for name, unit in units.items() if unit != PLAIN]:
-        notes.append(f"the results and --allow amounts use these units: {_listed(with_units)}")
+        notes.append(f"the results and --allow values use these units: {_listed(with_units)}")
     return FileSeries(new, old, Buckets(starts[0], length, count), [*notes, SHIFTED] if shifted else notes)
 
 
@@ -92,7 +92,7 @@ def _common_unit(name: str, samples: Sequence[Sample]) -> Unit:
         if unit.base != smallest.base:
             this, other = (f"{each.value:g} {each.unit.name}".strip() for each in (sample, examples[smallest]))
             found = f"{quoted(this)} cannot be compared with {quoted(other)} ({examples[smallest].place})"
-            fix = f"export the values of {printable(name)} either all with units or all without"
+            fix = f"export all values of {printable(name)} in the same unit"
             raise UsageError(f"{sample.place}: {found}; {fix}")
     return smallest if smallest.base else PLAIN
 

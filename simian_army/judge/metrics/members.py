@@ -18,7 +18,7 @@ _SELECTOR = re.compile(rf"""\{{(?:{_STRING}|[^{{}}"'])*\}}""")
 _OPERATOR_AND_VALUE = re.compile(rf"(=~|!~|!=|=)\s*({_STRING})")
 
 _SUFFIXES = ("", "-0", "-x2kqp", "-7c9d5b6f48-x2kqp")
-"""The suffixes that Kubernetes appends to a workload's name in pod names."""
+"""Examples of the suffixes that Kubernetes appends to a workload's name to form pod names."""
 
 
 class Members(Value):
@@ -40,12 +40,12 @@ def parse_members(text: str) -> Query:
     """
     example = 'add a matcher such as {pod=~"$members"}'
     if MEMBERS not in text:
-        raise ValueError(f"the query is the same for all members: {example}")
+        raise ValueError(f"the query must use $members to select the group to measure: {example}")
     if "$name" in text.replace("$namespace", ""):
         raise ValueError(f"$name refers to a single target, but the judge compares groups: {example}")
     query = parse(text, ("members", "namespace"))
     if any(part.name == "members" and not part.pattern for part in query.parts if isinstance(part, Placeholder)):
-        raise ValueError('$members needs the operator =~, as in {pod=~"$members"}')
+        raise ValueError('$members must be used with the =~ operator, as in {pod=~"$members"}')
     return query
 
 

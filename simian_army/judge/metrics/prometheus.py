@@ -20,7 +20,7 @@ from simian_army.platforms.probe_server import ProbeServer
 from simian_army.platforms.promql import Query, described_warnings, post_query
 
 LIMIT = 32 << 20
-"""The maximum response size, in bytes: 5,000 metrics of 200 samples."""
+"""The maximum response size, in bytes. This is enough for 5,000 metrics with 200 samples each."""
 
 
 class _Series(Struct):

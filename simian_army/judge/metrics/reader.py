@@ -14,10 +14,10 @@ from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series
 
 RETRIES = 2
-"""The number of samples that the server may lag behind before they count as missing."""
+"""A failed query is retried until this many samples are overdue. Those samples then count as missing."""
 
 Sample: TypeAlias = tuple[float, Series, Series]
-"""A sample's Unix start time, and the affected and unaffected members' values for all metrics."""
+"""One sample of all metrics: (Unix start time, values for affected members, values for unaffected members)."""
 
 
 class MetricSource(Protocol):

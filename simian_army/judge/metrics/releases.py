@@ -83,9 +83,9 @@ class Measured(Value):
                 if begins := _first_sample(self.affected[name]):
                     last = len(self.affected[name]) - begins
                     without += (
-                        f" before the last {last} samples. If the release only started then, compare a shorter period"
+                        f" before the last {last} samples. If the release was not running yet, compare a shorter period"
                     )
-                yield f"{without}. If missing data means 0, as it does for errors, {ways}"
+                yield f"{without}. To treat missing data as 0 (as for an error count), {ways}"
                 return
 
 
@@ -103,7 +103,7 @@ def from_files(releases: Releases) -> Measured:
     files = [Path(name) for name in releases]
     for file in files:
         if not file.exists():
-            other = "add --query for Prometheus, or --cloudwatch for CloudWatch"
+            other = "to read metrics from a server instead, add --query (Prometheus) or --cloudwatch"
             raise UsageError(f"file {file} not found; {other}")
     found = read_files(*files)
     return Measured(found.affected, found.unaffected, releases, found.notes, buckets=found.buckets)

@@ -110,14 +110,14 @@ def _csv_rows(file: Path, text: str, skipped: int, separator: str) -> Iterator[R
         header.pop()
     names = [name for name in header if name]
     if len(names) != len(set(names)) or any(map(is_number, names)):
-        raise UsageError(f"{file}:{skipped + 1} is not a header with a unique name for each column: {EXAMPLE}")
+        raise UsageError(f"{file}:{skipped + 1} is not a valid header (each column needs a unique name): {EXAMPLE}")
     for cells in lines:
         place = f"{file}:{skipped + lines.line_num}"
         if not "".join(cells).strip() or cells[: len(header)] == header:  # concatenated exports repeat the header
             continue
         if len(cells) < len(header) or "".join(cells[len(header) :]).strip():
             fix = f"separate the values with {SEPARATORS.get(separator, separator)}, as in the header"
-            raise UsageError(f"{place} has {len(cells)} values for {len(header)} columns: {fix}")
+            raise UsageError(f"{place} has {len(cells)} values, but the header has {len(header)} columns: {fix}")
         named = list(zip(header, map(str.strip, cells), strict=False))
         if any(cell and not name for name, cell in named):
             raise UsageError(f"{place} has a value in an unnamed column: name the column, or remove it")

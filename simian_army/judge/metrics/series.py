@@ -117,8 +117,8 @@ def pairs(
     if len(found) > MOST:
         most = max(names, key=lambda name: sum(names[pair.query] == name for pair in found))
         count = sum(names[pair.query] == most for pair in found)
-        fix = f"add topk(100, ...) or a matcher to {most}, which returns {count} of them"
-        raise UsageError(f"{len(found)} metrics exceed the limit of {MOST}: {fix}")
+        fix = f"narrow the query {most} ({count} series) with topk(100, ...) or a label matcher"
+        raise UsageError(f"the queries return {len(found)} series, but the limit is {MOST}: {fix}")
     return found
 
 
@@ -143,4 +143,7 @@ def _is_grouped(query: str, series: Sequence[str]) -> bool:
 
 def _too_many(series: ByLabels) -> str:
     fix = "aggregate the series with max(), or with max by (path) to get one series per path"
-    return f"the query returns {len(series)} series, and {next(iter(series))} exists in only one group: {fix}"
+    return (
+        f"the query returns {len(series)} series whose labels differ between the compared groups, "
+        f"such as {next(iter(series))}: {fix}"
+    )

@@ -16,13 +16,16 @@ from simian_army.judge.metrics.rows import EXAMPLE, Row, read_rows, time_columns
 
 REMARKS = ("note", "remark", "comment", "annotation", "description")
 MEMBERS = ("host", "hostname", "instance", "node", "pod")
-"""Names of text columns that identify a member, also in the plural. Rows that differ only in these are averaged."""
+"""Columns with these names (or their plurals) identify a pod or host. Rows that differ only in them are averaged."""
 
 METRIC_NAMES = ("metric", "metric_name", "__name__", "series", "query")
 """Text columns with these names identify what a row measures."""
 
 _VALUE = re.compile(r"[^\w]{0,3}([0-9]|(true|false|yes|no|inf|infinity)$)", re.IGNORECASE)
-"""Matches a cell that looks like a value. Its column is never ignored, because that could hide a regression."""
+"""Matches a cell that looks like a number or a boolean.
+
+A column with such a cell is never skipped as text, because skipping a metric could hide a regression.
+"""
 
 _TIMESTAMP = re.compile(r"[12][0-9]{9}([0-9]{3})?")
 
@@ -37,7 +40,7 @@ class Sample(NamedTuple):
 
 
 class Table(Value):
-    """The samples of each metric in a file, and the names of the text columns that were ignored."""
+    """A parsed metrics file. ``metrics`` holds each metric's samples, and ``ignored`` names skipped text columns."""
 
     metrics: Mapping[str, Sequence[Sample]]
     ignored: Sequence[str] = ()
@@ -122,7 +125,7 @@ def _reject_mixed_series(name: str, column: Sequence[tuple[str, float, str]]) ->
     for place, time, cell in column:
         first = seen.setdefault(0 if name.lower() in METRIC_NAMES else time, cell)
         if cell != first:
-            found = f"the column {quoted(name)} distinguishes several series ({quoted(first)}, {quoted(cell)})"
+            found = f"the rows mix several series ({quoted(first)} and {quoted(cell)} in the column {quoted(name)})"
             raise UsageError(
                 f"{place}: {found}; give each series its own column, or remove this column to average the series"
             )

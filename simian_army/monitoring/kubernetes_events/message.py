@@ -17,7 +17,7 @@ from simian_army.core.values import Value
 from simian_army.results.record import FaultRecord, RunRecord, detail_of, read_record
 
 MOST_TARGETS = 10
-"""In a run with more targets than this, only workloads get Events: one at the start and one at the end."""
+"""A run with more targets than this writes one start and one end Event per workload, instead of Events per target."""
 
 MEMBERS = frozenset({"pod", "node"})
 """Target kinds that are not workloads themselves. A run may have thousands of them."""
@@ -86,7 +86,7 @@ class _News(Value):
         reason, text = _describe(event, faults, _detail(event, self._target(event.target)))
         aim, command = "", ""
         if event.phase is Phase.INJECTED:
-            aim = "To stop this test for today" if faults[0].is_held else "To spare this workload today"
+            aim = "To stop this test and opt out for today" if faults[0].is_held else "To opt out of tests for today"
             command = IntentData.of(self.intents[event.target]).spare
         elif event.phase is Phase.STUCK:
             aim, command = _repair(event, self._target(event.target))
@@ -108,7 +108,7 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
         case Phase.STUCK:
             return "FaultStuck", f"A test by Simian Army ({what}) could not be reverted yet: {detail}"
         case Phase.UNKNOWN:
-            return "FaultUnknown", f"This may have been a test by Simian Army ({what}): {detail}"
+            return "FaultUnknown", f"A test by Simian Army ({what}) may or may not have taken effect: {detail}"
     if fault.early or EndData.of(event).is_forced:
         return "FaultStopped", f"A test by Simian Army ({what}) was stopped: {one_line(fault.why.text, 200)}"
     return "FaultEnded", f"A test by Simian Army ({what}) has ended: {detail}"
@@ -129,7 +129,7 @@ def _repair(stuck: AuditEvent, target: ObjectReference) -> tuple[str, str]:
         return instruction, without_context(command)
     if command:
         return "To get the repair command", for_others(simian("status"))
-    return "To revert the fault as soon as you have fixed the cause", for_others(simian("revert {}", stuck.run))
+    return "To retry the revert after fixing the cause", for_others(simian("revert {}", stuck.run))
 
 
 def _cut(text: str, size: int) -> str:

@@ -14,7 +14,7 @@ _URL = re.compile(r"[a-zA-Z][a-zA-Z0-9+.-]{0,30}://\S+")
 
 
 class AppriseNotifier:
-    """Sends each notice to all ``urls``, such as ``slack://...``, ``mailto://...`` or ``json://...``.
+    """Sends each notification to all ``urls``, such as ``slack://...``, ``mailto://...`` or ``json://...``.
 
     A retried notification is sent only to the URLs that failed earlier. Redirects are not followed. URLs
     contain secrets, so error messages identify a URL only by its position in the list.
@@ -66,7 +66,7 @@ class AppriseNotifier:
         failed = [f"urls[{number}]" for number in range(len(services)) if number not in self._accepted]
         if failed:
             raise PlatformError(
-                f"not accepted by {', '.join(failed)}: check that the URL is correct and the service is reachable"
+                f"delivery to {', '.join(failed)} failed: check that the URL is correct and the service is reachable"
             )
 
     def _services(self) -> list[Any]:

@@ -40,14 +40,14 @@ MAX_VALUE = 300  # the maximum length of one value, such as an error message
 MAX_TITLE = 160
 MAX_COMMANDS = 20
 _COMMAND = re.compile(r"[\w ./:=@,'+-]{1,1000}")
-"""Matches a command that is safe to put in backticks unchanged. The substitutions of ``plain`` would break it."""
+"""Matches a command that is safe to show verbatim in backticks. Escaping a command with ``plain`` would corrupt it."""
 NEXT_STEPS = {
     Phase.STUCK: (
-        "the agent keeps retrying. Run `simian status{config}` to see whether the fault is still stuck. If it is, "
+        "the agent is still retrying the revert. If `simian status{config}` continues to show the fault as stuck, "
         "repair the target manually, then close the fault: `simian revert {run} --force --reason TEXT{config}`."
     ),
     Phase.JUDGED: (
-        "no new faults start in this group until the run is analysed with `simian analyse {run}{config}`. `simian "
+        "faults are paused in this group until you analyse the run with `simian analyse {run}{config}`. `simian "
         "audit --run {run}{config}` shows what happened."
     ),
     Phase.PENDING: "approve the fault with `{approve}`. `simian status{config}` lists all pending approvals.",
@@ -57,7 +57,7 @@ NEXT_STEPS = {
     ),
     Phase.CHANGED: "`simian conform{config}` lists all findings, with the commands that fix them.",
     Phase.HALTED: (
-        "no new faults start, and active faults are being reverted; `simian status{config}` shows them. `simian "
+        "new faults are blocked, and active faults are being reverted (see `simian status{config}`). `simian "
         "resume --reason TEXT{config}` lifts the halt, and lists any halts that other teams must lift."
     ),
     Phase.RESUMED: "monkeys run on schedule again, unless another halt is in effect; see `simian status{config}`.",
@@ -184,19 +184,22 @@ def _next_step(event: AuditEvent) -> str:
     if event.phase is Phase.JUDGED and event.dry_run:  # a dry run blocks no group
         step = default
     if event.phase is Phase.PENDING and not _COMMAND.fullmatch(approve):
-        step = "`simian status{config}` shows how to approve it."
+        step = "`simian status{config}` shows how to approve the fault."
     return step.format(run=run, approve=approve, config=config_option())
 
 
 def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
     """Return the commands that owners can run to exempt their workloads from faults on the day of an announced run."""
     lines = [
-        f"to spare {plain(workload.name)} that day: `{workload.spare}`"
+        f"to exempt {plain(workload.name)} on the day of the run: `{workload.spare}`"
         for workload in workloads[:MAX_COMMANDS]
         if _COMMAND.fullmatch(workload.spare)
     ]
     if left := len(workloads) - len(lines):
-        lines.append(f"to spare {f'{left} others' if lines else 'a workload'} that day, set the annotation {SPARE_ON}.")
+        lines.append(
+            f"to exempt {f'the remaining {left}' if lines else 'a workload'} on the day of the run, "
+            f"set the annotation {SPARE_ON}."
+        )
     return "\n".join(lines)
 
 

@@ -159,8 +159,8 @@ class Login:
         allowed = (self.expected,) if self.expected else self.settings.accounts
         if not account or (allowed and account not in allowed):
             problem = f"these credentials belong to account {account or 'unknown'}, not to {' or '.join(allowed)}"
-            fix = "use the right profile or role, or correct platforms.aws.accounts"
-            raise WrongPlace(f"{call}: {problem}, so no other request was sent; {fix}")
+            fix = "use a different profile or role, or correct platforms.aws.accounts"
+            raise WrongPlace(f"{call}: {problem}, so no further requests were sent; {fix}")
         return CallerIdentity(account, arn, arn.split(":")[1] if arn.startswith("arn:") else "aws", endpoint)
 
 

@@ -13,7 +13,7 @@ from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.groups import Arn
 
 DELAY = timedelta(minutes=2)
-"""How long after the deadline AWS starts the instance, so that the agent or its watchdog can do it first."""
+"""The delay between a fault's deadline and the scheduled restart. It lets the agent or its watchdog revert first."""
 
 MAX_NAME = 64
 """The maximum length of a schedule name. Valid characters are [0-9a-zA-Z-_.]."""

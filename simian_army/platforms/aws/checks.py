@@ -44,7 +44,7 @@ DRY: dict[str, Params] = {
     "ec2:CreateTags": _tag_params,
     "ec2:DeleteTags": _tag_params,
 }
-"""Changes that can be tried with DryRun, and their parameters. Auto Scaling has no DryRun."""
+"""The request parameters for each write action that can be tested with DryRun. Auto Scaling does not support DryRun."""
 
 NEED_INSTANCE: dict[str, Params] = {
     "ec2:DescribeInstanceAttribute": lambda name: {"InstanceId": name, "Attribute": "disableApiTermination"},
@@ -57,13 +57,16 @@ ABSENT: Mapping[str, Mapping[str, Any]] = {
     "scheduler:DeleteSchedule": {"Name": "{name}"},
     **{action: params for resources in RESOURCES.values() for action, params in resources.trial_changes.items()},
 }
-"""Write actions that can be tested on a nonexistent resource, whose name the generated IAM policy allows."""
+"""The request parameters for each write action that is tested on a nonexistent resource.
+
+The resource's name matches the generated IAM policy, so a "not found" error shows that the action is allowed.
+"""
 
 FAULT_READS = {
     **RESOURCES["cache"].trial_reads,  # `fis` reads caches without selecting them
     **{action: params for each in RESOURCES.values() for action, params in each.fault_reads.items()},
 }
-"""Reads that only faults need, with the parameters of a cheap request."""
+"""The read actions that only faults need. Each maps to the parameters of a cheap request that tests the permission."""
 
 _REGULAR_ZONES = (None, "availability-zone")  # Local Zones and Wavelength Zones cannot be shifted
 
@@ -217,7 +220,9 @@ def _try_on_absent_object(region_client: RegionClient, action: str) -> Evidence:
         return Evidence(holds=True, detail=detail, facts={GRANTED: action})
     except SimianError as error:
         return Evidence(holds=False, detail=str(error))
-    return Evidence(holds=False, detail=f"{region_client.scope}: {action}: unexpectedly changed a test resource")
+    return Evidence(
+        holds=False, detail=f"{region_client.scope}: {action}: a test request for a nonexistent resource succeeded"
+    )
 
 
 def _try_dry_run(region_client: RegionClient, action: str, name: str) -> Evidence:
@@ -230,4 +235,6 @@ def _try_dry_run(region_client: RegionClient, action: str, name: str) -> Evidenc
         )
     except SimianError as error:
         return Evidence(holds=False, detail=str(error))
-    return Evidence(holds=False, detail=f"{region_client.scope}: {action}: the endpoint ignored DryRun; check {name}")
+    return Evidence(
+        holds=False, detail=f"{region_client.scope}: {action}: the endpoint ignored DryRun and may have changed {name}"
+    )

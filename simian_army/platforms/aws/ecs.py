@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
 SERVICE, CLUSTER = "Service", "Cluster"
-"""The kinds of a task's parents, whose tags it inherits. ``SERVICE`` is also the kind in a task's group name."""
+"""The kinds of resource from which an ECS task inherits tags. ``SERVICE`` also appears in the task's group name."""
 
 _BATCHES = {"clusters": 100, "containerInstances": 100, "services": 10, "tasks": 100}
 """How many objects of each kind one request may describe."""
@@ -27,7 +27,7 @@ CLUSTER_READS: Mapping[str, Mapping[str, Any]] = {
     "ecs:DescribeClusters": {"clusters": ["{name}"]},
     "ecs:DescribeServices": {**_ABSENT_CLUSTER, "services": ["{name}"]},
 }
-"""The requests with which `simian check` tests the read permissions that both tasks and services need."""
+"""The read actions that both tasks and services need, mapped to the parameters that `simian check` tests them with."""
 
 
 class Cluster(Value):

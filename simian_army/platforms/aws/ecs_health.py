@@ -23,7 +23,7 @@ def service_health(cluster: ecs.Cluster, name: str) -> Health:
     serving = _serving(cluster, service, tasks)
     wanted, deploying = ecs.count_wanted(service), ecs.deployment_under_way(service)
     more = len(tasks) - len(serving)
-    unserved = f" ({more} more running but not healthy in the load balancer)" if more else ""
+    unserved = f" ({more} more running, but not passing load balancer health checks)" if more else ""
     return Health(
         whole=len(serving) >= wanted,
         ready=len(serving),

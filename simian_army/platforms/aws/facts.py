@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 Obj = dict[str, Any]
 
 TEMPLATE_VERSION = "aws:ec2launchtemplate:version"
-"""The tag on instances from a launch template; only AWS itself can write it."""
+"""The tag that records an instance's launch template version. Only AWS can set it."""
 
 IN_SERVICE = "InService"
 
@@ -30,7 +30,7 @@ Use it to find what a fault affects. Searches for targets omit it, because only 
 """
 
 MEMBER = "aws:autoscaling:groupName"
-"""The tag on the members of an Auto Scaling group; only AWS itself can write it."""
+"""The tag that names an instance's Auto Scaling group. Only AWS can set it."""
 
 
 def instance(raw: Any) -> dict[str, Any]:
@@ -190,10 +190,10 @@ def tags_of(raw: Any) -> dict[str, str]:
         ValueError: the list is malformed.
     """
     if not isinstance(raw, list) or not all(isinstance(tag, dict) for tag in raw):
-        raise ValueError("its tags are not a list")
+        raise ValueError("the resource's tags are not a list")
     pairs = [(tag.get("Key"), tag.get("Value", "")) for tag in raw]
     if not all(isinstance(key, str) and isinstance(value, str) for key, value in pairs):
-        raise ValueError("one of its tags has no key")  # the unreadable tag could be an opt-out
+        raise ValueError("a tag has an invalid key or value")  # the unreadable tag could be an opt-out
     return limited_texts({str(key): str(value) for key, value in pairs})
 
 

@@ -150,7 +150,7 @@ def _resources(region_client: RegionClient, selector: Selector, needs: Sequence[
     try:
         found = list(resources.find(region_client, selector))
     except (KeyError, ValueError) as error:
-        raise PlatformError(f"aws: cannot read a {selector.kind} in {region_client.scope}: {error}") from error
+        raise PlatformError(f"aws: cannot list {selector.kind} targets in {region_client.scope}: {error}") from error
     return [
         target
         for target in found

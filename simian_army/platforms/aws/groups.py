@@ -88,7 +88,7 @@ def group_in_fields(fields: tuple[tuple[str, str], ...]) -> Group | None:
         return None
     group = parse_group(fields[0][1]) if len(fields) == 1 and fields[0][0] == "group" else None
     if group is None or group.kind not in (ASG, TAG):
-        raise PlatformError(f"aws: the fields {dict(fields)} are not supported; use group=account/region/{ASG}/NAME")
+        raise PlatformError(f"aws: unsupported field selector {dict(fields)}; use group=account/region/{ASG}/NAME")
     return group
 
 
@@ -100,7 +100,7 @@ def group_of(scope: str, tags: Mapping[str, str], group_tag: str) -> str:
 
 
 BALANCER_ZONES = "balancerZones"
-"""The fact that lists the zones of an Auto Scaling group's load balancers. It needs extra requests."""
+"""The fact that lists the zones of an Auto Scaling group's load balancers. Reading it takes extra API calls."""
 
 
 def zones_by_target_group(region_client: RegionClient) -> Mapping[str, frozenset[str]] | None:

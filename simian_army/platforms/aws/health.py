@@ -28,7 +28,7 @@ def health_of(finder: Finder, text: str, *, floors: bool = False) -> Health:
             account, _, region = group.scope.partition("/")
             return resources.health(finder.lists.region_client(account, region), group)
     if group is None or group.kind not in (ASG, TAG):
-        return Health(None, 0, 0, f"health unknown: the desired size of {text or 'the group'} is unknown")
+        return Health(None, 0, 0, f"health unknown: cannot determine the desired size of {text or 'the group'}")
     return (
         _scaling_group_health(finder, group, floors=floors) if group.kind == ASG else _tag_group_health(finder, group)
     )

@@ -19,7 +19,7 @@ from simian_army.platforms.aws.groups import Arn
 from simian_army.platforms.aws.resources import RESOURCES
 
 MAX_READS = 5
-"""The maximum number of reads to verify a new mark, because tags are eventually consistent."""
+"""The maximum number of attempts to read back a fault's new marker tags. AWS tags are eventually consistent."""
 
 PAUSE = 0.4
 """Seconds between the reads that verify a new mark."""
@@ -28,7 +28,7 @@ _TYPE = "auto-scaling-group"
 
 
 class WrittenMarks(Value):
-    """Tracks the signatures of the marks that this process has written and not yet removed. Thread-safe.
+    """Tracks the signatures of the fault marks that this process has written and not yet removed. Thread-safe.
 
     Tags are eventually consistent, so a mark that is not visible yet may appear later, and must still be removed.
     """
@@ -91,15 +91,16 @@ class Tagger(Value):
         except (Refused, Forbidden) as error:
             # A refusal would not be followed by a revert, so the mark would be left behind.
             raise Unknown(
-                f"{self.target}: the mark was written, but could not be verified or removed: {error}"
+                f"{self.target}: the fault's marker tags were written, but could not be verified or removed: {error}"
             ) from error
         if conflict is not None:
             raise Refused(
-                f"{self.target}: another mark was written at the same time ({conflict}), so no fault was injected"
+                f"{self.target}: the fault's marker tags are missing or conflict with a concurrent fault "
+                f"(found {conflict}), so no fault was injected"
             )
 
     def take(self, mark: Mark, present: Mapping[str, str] | None = None) -> None:
-        """Remove any remaining tags of the mark. Pass the resource's current tags as ``present`` to avoid a read.
+        """Remove the tags that mark the fault. Pass the resource's current tags as ``present`` to avoid a read.
 
         Raises:
             Refused, Forbidden, PlatformError, Unknown: a request failed.

@@ -23,7 +23,7 @@ _PART = re.compile(rf"{re.escape(marks.ANNOTATION)}\.(.+)\.(\d+)", re.ASCII)
 
 
 def to_tags(mark: Mark) -> dict[str, str]:
-    """Encode a mark as the tags ``simian-army/fault.<fleet>.1``, ``.2`` and so on, plus ``simian-army/held``.
+    """Encode a fault mark as the tags ``simian-army/fault.<fleet>.1``, ``.2`` and so on, plus ``simian-army/held``.
 
     Raises:
         Refused: the mark is too long.
@@ -32,7 +32,7 @@ def to_tags(mark: Mark) -> dict[str, str]:
     pieces = [text[start : start + _MAX_VALUE] for start in range(0, len(text), _MAX_VALUE)]
     keys = [f"{marks.ANNOTATION}.{mark.fleet}.{number}" for number in range(1, len(pieces) + 1)]
     if len(pieces) > MAX_TAGS or len(keys[-1]) > _MAX_KEY:
-        raise Refused(f"{mark.kind}: the fault's mark ({len(text)} characters) does not fit in {MAX_TAGS} tags")
+        raise Refused(f"{mark.kind}: the fault's revert data ({len(text)} characters) does not fit in {MAX_TAGS} tags")
     return {**dict(zip(keys, pieces, strict=True)), marks.LABEL: "true"}
 
 
@@ -45,8 +45,8 @@ def check_room(tags: Mapping[str, str], new: Mapping[str, str]) -> None:
     present = {key for key in tags if not key.startswith("aws:")}
     if len(present | set(new)) > AWS_LIMIT:
         raise Refused(
-            f"the resource has {len(present)} tags and AWS allows {AWS_LIMIT}, so there is no room for the mark's "
-            f"{len(new)} tags"
+            f"cannot add {len(new)} tags to mark the fault: the resource already has {len(present)} tags, "
+            f"and the AWS limit is {AWS_LIMIT}"
         )
 
 
@@ -75,9 +75,10 @@ def read_mark(tags: Mapping[str, str], fleet: str) -> Mark | None:
 
 
 def tags_to_remove(tags: Mapping[str, str], mark: Mark) -> dict[str, str]:
-    """Return the tags to delete in order to remove ``mark``; empty if another run of the fleet marked the resource.
+    """Return the tags to delete in order to remove a fault mark from a resource.
 
-    A damaged mark of the same fleet is removed too. ``simian-army/held`` stays while another fleet has a mark.
+    The result is empty if the resource's mark belongs to another run in this fleet. An unreadable mark from this fleet
+    is removed too. The shared ``simian-army/held`` tag is kept if another fleet has also marked the resource.
     """
     present = read_mark(tags, mark.fleet)
     if present is not None and (present.fleet, present.run, present.kind) != (mark.fleet, mark.run, mark.kind):
@@ -92,7 +93,9 @@ def describe(tags: Mapping[str, str]) -> str:
     for fleet in sorted(fleets(tags)):
         mark = read_mark(tags, fleet)
         descriptions.append(
-            f"run {mark.run} ({mark.kind}) of fleet {fleet}" if mark else f"a damaged mark of fleet {fleet}"
+            f"run {mark.run} ({mark.kind}) of fleet {fleet}"
+            if mark
+            else f"unreadable fault marker tags from fleet {fleet}"
         )
     return "; ".join(descriptions) or (f"the tag {marks.LABEL}" if marks.LABEL in tags else "")
 

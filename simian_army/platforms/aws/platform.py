@@ -115,9 +115,9 @@ class Aws(Value):
         return tuple(Identity(self.name, caller.account, caller.endpoint, self.settings.embedded) for caller in callers)
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield each target that this fleet has marked, in tags or in a zonal shift, together with its mark.
+        """Yield (target, mark) for each target that has a fault mark from this fleet.
 
-        An invalid mark is yielded as None.
+        Marks are stored in tags or in a zonal shift's comment. An invalid mark is yielded as None.
         """
         del scopes  # only the configured accounts and regions are reachable
         failed: list[PlatformError] = []
@@ -286,7 +286,7 @@ class Aws(Value):
         return StartSchedule(region_client, arn, target.id, self.settings.scheduler_role)
 
     def _shifted(self, failed: list[PlatformError]) -> list[tuple[Target, Mark | None]]:
-        """Return the targets of this fleet's zonal shifts, with their marks. Errors are added to ``failed``.
+        """Return the targets of this fleet's zonal shifts, with their fault marks. Errors are added to ``failed``.
 
         The search is skipped if no configured fault uses zonal shifts.
         """

@@ -49,6 +49,7 @@ GONE = frozenset(
         "TargetGroupNotFound",
     }
 )
+# These phrases match AWS's own error messages.
 _GONE_WORDS = ("AutoScalingGroup name not found", "Instance Id not found", "No managed instance found")
 # These guarantee that nothing was changed, although some have a 5xx status.
 REFUSED = frozenset(
@@ -98,7 +99,7 @@ def error_of(call: Call, error: Exception) -> SimianError:
 
 def unexpected_answer(call: Call, why: str) -> SimianError:
     """Return the error for a response that cannot have come from AWS."""
-    text = f"{call}: the response is not from AWS ({why}); check the endpoint and any proxy"
+    text = f"{call}: the response does not appear to be from AWS ({why}); check the endpoint and any proxy"
     return Unknown(f"{text}; {_PERHAPS}") if call.act else PlatformError(text)
 
 
@@ -188,7 +189,7 @@ def _short(error: Exception) -> str:
 
 
 _IAM_SERVICES = {"elbv2": "elasticloadbalancing", "resourcegroupstaggingapi": "tag"}
-"""The IAM prefixes of the services whose SDK name is different."""
+"""Maps a boto3 service name to its IAM action prefix, where the two differ."""
 
 
 def operation_of(action: str) -> tuple[str, str]:

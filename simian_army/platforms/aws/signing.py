@@ -50,5 +50,5 @@ class RequestSigner(Struct):
             if self._credentials is None or self._credentials.method in _FROM_FILE:
                 self._credentials = Session(profile=self.profile or None).get_credentials()
             if self._credentials is None:
-                raise Forbidden(f"there are no AWS credentials for signing requests; {_FIX}")
+                raise Forbidden(f"no AWS credentials found for signing requests; {_FIX}")
             return self._credentials

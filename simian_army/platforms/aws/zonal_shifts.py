@@ -25,7 +25,7 @@ ARC = "arc-zonal-shift"
 FAULT = "zone-shift"
 
 SHIFTS = "zonal-shift"
-"""The pseudo-kind in ``other_marked_kinds`` that makes recovery search the shifts for marks."""
+"""A fault lists this value in ``other_marked_kinds`` so that recovery also searches zonal shifts for fault marks."""
 
 _PREFIX = "simian-army"
 _MAC_LENGTH = 32  # truncated: a comment holds 128 characters, and a fleet name takes up to 40
@@ -78,7 +78,7 @@ def active_shifts(region: AwsRegion) -> list[Shift]:
 
 
 def marked_by_shifts(region_client: RegionClient) -> Iterator[tuple[Target, Mark | None]]:
-    """Yield the target and mark of each zonal shift that names this fleet. The mark is None if its signature is wrong.
+    """Yield (target, fault mark) for each of this fleet's zonal shifts. The mark is None if its signature is invalid.
 
     Raises:
         Forbidden, PlatformError: the list is incomplete.

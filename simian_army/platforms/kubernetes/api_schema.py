@@ -31,9 +31,9 @@ SERVED: Mapping[str, tuple[str, ...]] = {
     "batch/v1": ("CronJob", "Job"),
     "policy/v1": ("PodDisruptionBudget",),
 }
-"""The kinds in API groups whose name has no dot.
+"""The valid kinds in the built-in API groups, keyed by API version.
 
-Such groups are reserved for Kubernetes, so any other kind in them is a mistake.
+Only groups without a dot in their name are listed. CRDs cannot use such groups, so any other kind in them is an error.
 """
 
 VERSIONS = {kind: version for version, kinds in SERVED.items() for kind in kinds}
@@ -53,7 +53,7 @@ QUANTITIES = frozenset(
 """Quantity fields such as ``500m``. The schema types them as strings, but they also accept numbers."""
 
 NUMBER_OR_NAME = frozenset({"maxSurge", "maxUnavailable", "minAvailable", "port", "targetPort"})
-"""Fields that accept a number, or a name or percentage. The schema gives them no type."""
+"""IntOrString fields, which accept an integer or a string such as ``http`` or ``25%``. They have no schema type."""
 
 MAY_LACK = frozenset({"preference", "seconds", "value"})
 """Fields that the schema requires, but that an API server defaults to empty or 0."""
@@ -69,7 +69,7 @@ SCALARS: Mapping[str, tuple[Any, str]] = {
     "quantity": ((str, int, float), "a quantity such as 500m or 2Gi"),
     "str": (str, "a string"),
 }
-"""Scalar types, including those missing from the schema, each with its accepted values and its name in messages."""
+"""Maps each scalar field type to the Python types that it accepts and its description in error messages."""
 
 _TYPE = re.compile(r"(List|Dict)\[(?:str, )?(.+)\]")
 
@@ -203,7 +203,7 @@ def _is_scalar(kind: str, value: Any) -> bool:
 def _advice(kind: str, value: Any) -> str:
     """Suggest adding or removing quotes if that would give the value the expected type."""
     if kind == "str" and isinstance(value, bool | int | float):
-        return "put it in quotes"
+        return "put the value in quotes"
     return "remove the quotes" if kind == "int" and isinstance(value, str) and value.isdecimal() else ""
 
 

@@ -39,7 +39,7 @@ def login(settings: ClusterSettings) -> Session:
         PlatformError: the kubeconfig's exec plugin returned no credentials.
     """
     if bool(settings.url) == bool(settings.context):
-        raise _mistake("set the context to use", "use `in-cluster` when running in a pod")
+        raise _mistake("a kubeconfig context is required", "use `in-cluster` when running in a pod")
     if settings.url:
         return open_session(Access(settings.url.rstrip("/")))
     if settings.context == IN_CLUSTER:
@@ -52,16 +52,16 @@ def login(settings: ClusterSettings) -> Session:
     path = os.environ.get("KUBECONFIG") or "~/.kube/config"
     files = [file for name in path.split(os.pathsep) if name and (file := Path(name).expanduser()).exists()]
     if not files:
-        raise _mistake(f"there is no kubeconfig at {path}", "log in to your cluster, or set KUBECONFIG")
-    known = "known: none"
+        raise _mistake(f"no kubeconfig found at {path}", "log in to your cluster, or set KUBECONFIG")
+    known = "available contexts: none"
     try:
         kubeconfig = read_kubeconfig(files)
-        known = f"known: {', '.join(sorted(kubeconfig.contexts)) or 'none'}"
+        known = f"available contexts: {', '.join(sorted(kubeconfig.contexts)) or 'none'}"
         if settings.context not in kubeconfig.contexts:
-            raise _mistake(f"there is no context {settings.context!r} in {path}", known)
+            raise _mistake(f"context {settings.context!r} not found in {path}", known)
         return open_session(_read_access(kubeconfig, path, settings))
     except (OSError, ValueError) as error:
-        raise _mistake(f"context {settings.context!r} of {path} cannot be used: {error}", known) from error
+        raise _mistake(f"context {settings.context!r} in {path} cannot be used: {error}", known) from error
 
 
 def _read_access(kubeconfig: Kubeconfig, path: str, settings: ClusterSettings) -> Access:
@@ -234,5 +234,5 @@ def limit_time(thread: TimeLimited, what: str, work: Callable[[], T]) -> T:
     try:
         return thread.do(work)
     except Late:
-        hint = "check the auth-provider of this context"
+        hint = "check the auth-provider settings in your kubeconfig"
         raise PlatformError(f"kubernetes: could not {what} within {thread.limit:g} s: {hint}") from None

@@ -18,7 +18,7 @@ AT_ONCE = 8
 """The maximum number of concurrent evictions."""
 
 PATCHES_AT_ONCE = 32
-"""The maximum number of concurrent patches. On a real API server, 32 revert 1,000 faults 40% faster than 8."""
+"""The maximum number of concurrent patches. Reverting 1,000 faults was 40% faster with 32 than with 8."""
 
 SENDING = 10.0
 """The time limit for sending a batch of patches, in seconds. The caller sends the rest in its next attempt."""
@@ -69,9 +69,7 @@ def evict_pods(
         return True
 
     answers = send_all(send, pods, may_send)
-    unsent = Refused(
-        "not sent: time ran out, the lease was about to expire, the fleet was halted, or a blackout had started"
-    )
+    unsent = Refused("the eviction was not requested because of a timeout, an expiring lease, a halt or a blackout")
     return [unsent if answer is None else answer if isinstance(answer, SimianError) else None for answer in answers]
 
 

@@ -42,7 +42,10 @@ class _Index(Struct):
 
 
 class CallerSearch(Struct):
-    """Searches the configured namespaces for callers. Results are cached for 30 s and shared by faults. Thread-safe."""
+    """Searches the configured namespaces for workloads that call a Service. Thread-safe.
+
+    Results are cached for 30 s and shared between faults.
+    """
 
     finder: Finder
     settings: ClusterSettings

@@ -40,11 +40,11 @@ AT_ONCE = 8
 _WITHOUT = {
     "events": "faults are not announced with Kubernetes Events",
     "pods": "results cannot show how an evicted pod terminated",
-    "services": "the callers of an affected Service are not watched, and `traffic: true` measures nothing",
-    "configmaps": "callers whose only reference to a Service is in a ConfigMap are not watched",
+    "services": "workloads that call an affected Service are not monitored, and `traffic: true` has no effect",
+    "configmaps": "workloads that refer to an affected Service only through a ConfigMap are not monitored",
     "get configmaps": "a rollback cannot check that the ConfigMaps required by the earlier revision still exist",
 }
-"""The features that are lost without the optional permissions on each resource."""
+"""What stops working if an optional permission is missing. Keys are a resource, or a verb and a resource."""
 
 
 class Checks(Value):
@@ -108,7 +108,9 @@ class Checks(Value):
         try:
             kind = next(served_kinds(catalog), None)
         except SimianError as error:
-            return Evidence(holds=False, detail=f"cannot determine which policy reports the cluster serves: {error}")
+            return Evidence(
+                holds=False, detail=f"cannot determine which policy report APIs the cluster serves: {error}"
+            )
         if kind:
             return Evidence(holds=True, detail=f"{kind.plural}.{kind.group} are installed")
         names = " nor ".join(f"{kind.plural}.{kind.group}" for kind in POLICY_REPORTS)
@@ -210,7 +212,7 @@ class Checks(Value):
         try:
             answer = decode_object(self.client.host, call, self.client.read(call))
         except SimianError as error:
-            return Evidence(holds=False, detail=f"cannot determine whether we may {action}: {error}")
+            return Evidence(holds=False, detail=f"cannot check the permission to {action}: {error}")
         if at(answer, "status.allowed") is True:
             return is_granted
         is_optional = (resource, verb) == (EVENT.plural, "create") or permission in optional

@@ -28,12 +28,15 @@ TRIES = 3
 """The maximum number of attempts for a read request."""
 
 QUICK = 2.0
-"""Seconds that a single-object read waits for an overloaded server. Short, because reverts retry on their own."""
+"""How long a single-object read may wait for an overloaded server, in seconds.
+
+The limit can be short, because a revert that fails is retried anyway.
+"""
 
 _CHUNK = 1 << 16
 """The read size for response bodies, in bytes. Python allocates this much for every read, so larger is slower."""
 _HEADERS_VALID = 1.0
-"""Seconds for which the authentication headers are reused: getting them may read a file or run a program."""
+"""How long to cache authentication headers, in seconds. Building them may read a file or run an exec plugin."""
 
 Started: TypeAlias = Callable[[bytes], None]
 """A callback that receives the first bytes of a successful response, before the rest has arrived."""
@@ -190,7 +193,7 @@ class KubernetesClient:
         except OSError as error:
             raise self._no_answer(call, error) from error
         except ValueError:  # the error message and traceback would contain the token
-            problem = "not sent, because this context's credentials are not valid in an HTTP header"
+            problem = "not sent, because this context's credentials contain characters not allowed in a header"
             raise PlatformError(f"{self.host}: {call}: {problem}") from None
 
     def _read_whole(self, response: HTTPResponse, deadline: float, started: Started | None) -> bytes:

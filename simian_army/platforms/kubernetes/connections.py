@@ -105,7 +105,7 @@ def open_session(access: Access) -> Session:
     host = access.host if "://" in access.host else f"http://{access.host}"  # kubectl defaults to HTTP too
     url = urlsplit(host)
     if url.scheme not in ("http", "https") or not url.hostname:
-        raise ValueError(f"its server {access.host!r} is not a valid URL; use the form https://api.example.com:6443")
+        raise ValueError(f"invalid server URL {access.host!r}; use the form https://api.example.com:6443")
     tls = _make_context(access.tls) if url.scheme == "https" else None
     authority = _fingerprint(tls) if tls and access.tls.verify and access.tls.authority else ""
     return Session(host, Connections(host, tls, access.tls.server_name, access.proxy), authorize, authority)
@@ -133,7 +133,7 @@ def _make_context(tls: Tls) -> ssl.SSLContext:
                 # without a password, OpenSSL would prompt on the terminal
                 context.load_cert_chain(certificate, key, password="")
             except ssl.SSLError as error:
-                problem = "its client certificate does not match its key, or the key is encrypted"
+                problem = "the client certificate and key do not match, or the key is encrypted"
                 raise ValueError(f"{problem} ({error})") from None
     return context
 
@@ -143,7 +143,7 @@ def _as_file(pem: Pem) -> Iterator[str]:
     """Yield the path of a file with this content, because OpenSSL loads certificates only from files."""
     if isinstance(pem, str):
         if not Path(pem).is_file():
-            raise FileNotFoundError(f"there is no file {pem}")
+            raise FileNotFoundError(f"the file {pem} does not exist")
         yield pem
         return
     with NamedTemporaryFile() as file:  # only this user can read it

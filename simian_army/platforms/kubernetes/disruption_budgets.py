@@ -129,7 +129,10 @@ def autoscaler_of(autoscaler: Json) -> Autoscaler:
 
 
 class LimitedWorkload(Value):
-    """A workload with its desired pod count, and the labels and readiness of one of its pods."""
+    """A workload to check against PodDisruptionBudgets and autoscalers.
+
+    ``wanted`` is its desired pod count. ``labels`` and ``ready`` describe one of its pods.
+    """
 
     scope: str
     kind: str
@@ -161,7 +164,7 @@ def floors(limits: Sequence[Limit], workload: LimitedWorkload, ready: int | None
     for limit in limits:
         if limit.problem:
             kind = FLOORS[limit.kind].name
-            fix = Fix("other", "fix the error so that the agent can list these objects")
+            fix = Fix("other", f"make sure that the agent can list {kind}s")
             result.append(Floor(kind, None, f"{kind}s cannot be read: {limit.problem}", fix))
             continue
         result += (
@@ -195,7 +198,7 @@ def _budgets(found: Sequence[Json], workload: LimitedWorkload, ready: int | None
     names = " and ".join(name for name, _ in selecting)
     reason = "the eviction API refuses to evict a pod with more than one PodDisruptionBudget"
     fix = Fix("other", f"change the selectors so that only one of {names} matches the pod")
-    return [Floor(names, 0, f"{names}: each of these budgets selects the pod, and {reason}", fix)]
+    return [Floor(names, 0, f"{names} select the same pod, and {reason}", fix)]
 
 
 def _selects(budget: Json, workload: LimitedWorkload) -> bool:
@@ -211,17 +214,17 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
         compile_selector(at(budget, "spec.selector"))
     except ValueError as error:
         fix = Fix("other", f"correct the selector of {name}")
-        return Floor(name, None, f"{name}: its selector cannot be read: {error}", fix)
+        return Floor(name, None, f"{name}: invalid selector: {error}", fix)
     counts = [at(budget, f"status.{field}") for field in ("disruptionsAllowed", "currentHealthy", "desiredHealthy")]
     if not all(isinstance(count, int) for count in counts):
-        return Floor(name, None, f"{name}: its status does not report how many disruptions are allowed")
+        return Floor(name, None, f"{name}: the status does not report how many disruptions are allowed")
     allowed, healthy, needed = counts
     detail = f"{name}: {allowed} disruptions allowed, {healthy} healthy, {needed} needed"
     if not workload.ready and _allows_unready_eviction(budget, healthy, needed):
         return Floor(name, max(allowed, 1), f"{detail}, but a pod that is not ready may be evicted")
     generation, observed = at(budget, "metadata.generation") or 0, at(budget, "status.observedGeneration") or 0
     if observed < generation:
-        return Floor(name, 0, f"{name}: its status is out of date (generation {generation}, observed {observed})")
+        return Floor(name, 0, f"{name}: the status is out of date (generation {generation}, observed {observed})")
     expected = at(budget, "status.expectedPods")
     if ready is not None and ready < healthy and isinstance(expected, int) and expected <= workload.wanted:
         # The budget selects only this workload's pods, and its controller has not noticed yet that some are gone.
@@ -259,11 +262,9 @@ def _autoscalers(found: Sequence[Json], workload: LimitedWorkload, ready: int | 
 def _autoscaler(autoscaler: Json, workload: LimitedWorkload, ready: int | None) -> Floor:
     name, minimum = f"HPA {workload.scope}/{at(autoscaler, 'metadata.name')}", at(autoscaler, "spec.minReplicas")
     if not isinstance(minimum, int):
-        return Floor(name, None, f"{name}: its spec.minReplicas is not set")
+        return Floor(name, None, f"{name}: spec.minReplicas is not set")
     if ready is None:
-        return Floor(
-            name, None, f"{name}: keeps at least {minimum} pods (minReplicas), but the number of ready pods is unknown"
-        )
+        return Floor(name, None, f"{name}: minReplicas is {minimum}, but the number of ready pods is unknown")
     fix = Fix("wait", f"wait until {name} has scaled up above its minReplicas")
-    detail = f"{name}: keeps at least {minimum} pods (minReplicas), and {ready} are ready"
+    detail = f"{name}: minReplicas is {minimum}, and {ready} pods are ready"
     return Floor(name, ready - minimum, detail, fix if ready <= minimum else None)

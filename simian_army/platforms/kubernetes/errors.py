@@ -15,7 +15,8 @@ _SHOWN = 200
 _DENIED = re.compile(r"is forbidden: (?!User |$)|denied (the )?request")
 """Matches the error message for an object that a quota, limit, policy or webhook rejected, as opposed to RBAC.
 
-Its status is 400, 403 or 422. Exec requests without permission are refused with no reason at all.
+Such a response has status 400, 403 or 422. An empty reason does not match, because that is how the server denies an
+exec request that lacks permission.
 """
 
 _ANONYMOUS = 'User "system:anonymous"'
@@ -128,7 +129,7 @@ def _throttled(call: Call, message: str, status: _ErrorStatus) -> SimianError:
         return PlatformError(f"{message}: the API server is overloaded")
     causes = "; ".join(str(cause.get("message")) for cause in status.causes if cause.get("message"))
     if call.sub == "eviction" and causes:
-        return Refused(f"its PodDisruptionBudget does not allow the eviction (429): {causes}")
+        return Refused(f"a PodDisruptionBudget does not allow the eviction (429): {causes}")
     return Refused(f"{message} ({causes})" if causes else message)
 
 

@@ -76,7 +76,7 @@ def run_plugin(plugin: ExecPlugin, context: Context, seconds: float) -> Credenti
     except subprocess.TimeoutExpired:
         raise PlatformError(f"{name} returned no credentials within {seconds:g} s") from None
     except (OSError, ValueError) as error:
-        raise PlatformError(f"{name} returned no credentials: log in again ({error})") from None
+        raise PlatformError(f"{name} returned no credentials ({error}); log in again") from None
 
 
 def _describe(cluster: ClusterEntry) -> dict[str, Any]:
@@ -121,7 +121,7 @@ def _run(command: list[str], variables: Mapping[str, str], folder: str, seconds:
             raise
     if process.returncode:
         last_line = (errors or b"").decode(errors="replace").strip().rpartition("\n")[2]
-        raise ChildProcessError(f"it exited with code {process.returncode}: {last_line[:_SHOWN]}")
+        raise ChildProcessError(f"the plugin exited with code {process.returncode}: {last_line[:_SHOWN]}")
     return output
 
 
@@ -129,12 +129,12 @@ def _read(output: bytes, api_version: str) -> Credentials:
     try:
         answer = _answers.decode(output)
     except msgspec.MsgspecError as error:
-        raise ValueError(f"its output cannot be parsed: {error}") from None
+        raise ValueError(f"cannot parse the plugin's output: {error}") from None
     credentials = answer.status
     if answer.api_version != api_version:
-        raise ValueError(f"its output uses {answer.api_version} instead of {api_version}")
+        raise ValueError(f"the plugin returned apiVersion {answer.api_version} instead of {api_version}")
     if not credentials.token and not (credentials.client_certificate_data and credentials.client_key_data):
-        raise ValueError("its output has neither a token nor a certificate and key")
+        raise ValueError("the plugin's output has neither a token nor a certificate and key")
     return credentials
 
 

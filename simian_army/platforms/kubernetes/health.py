@@ -21,7 +21,7 @@ from simian_army.platforms.kubernetes.request import Call
 from simian_army.platforms.kubernetes.subjects import subject_facts
 
 AT_REST = frozenset({"NewReplicaSetAvailable", "DeploymentPaused"})
-"""The reasons of a Deployment's ``Progressing`` condition when no rollout is in progress."""
+"""The ``reason`` values in a Deployment's ``Progressing`` condition which mean that no rollout is in progress."""
 
 
 def motion(kind: str, workload: Json) -> str:
@@ -30,7 +30,7 @@ def motion(kind: str, workload: Json) -> str:
         return "the workload is being deleted"
     generation, observed = at(workload, "metadata.generation"), _number(workload, "status.observedGeneration")
     if isinstance(generation, int) and observed < generation:
-        return f"its controller has not observed the latest change (generation {generation}, observed {observed})"
+        return f"the controller has not observed the latest change (generation {generation}, observed {observed})"
     return _MOTIONS[kind](workload) if kind in _MOTIONS else ""
 
 
@@ -187,7 +187,9 @@ def count_ready(group: Group, workload: Json, find_ready: Callable[[str, str], f
     """
     if group.kind not in WANTED:
         return _unknown(
-            f"{group.kind} has no known desired pod count" if group.kind else "the target does not belong to a workload"
+            f"cannot determine the desired pod count for kind {group.kind}"
+            if group.kind
+            else "the target does not belong to a workload"
         )
     if not workload:
         return Health.of_deleted(group)
@@ -227,7 +229,7 @@ def job_health(group: Group, job: Json) -> Health:
     if "Complete" in conditions or "SuccessCriteriaMet" in conditions:
         return Health(whole=True, ready=0, wanted=0, detail=f"{group} is done")
     if "Suspended" not in conditions and not status.get("startTime"):
-        return _unknown(f"{group} is gone" if not job else f"no controller has started {group}")
+        return _unknown(f"{group} is gone" if not job else f"{group} has not started yet")
     ready = status.get("ready") or 0
     return Health(ready > 0, ready, 1, f"{group} {'is running' if ready else 'is not running'}: {ready} pods are ready")
 
@@ -277,20 +279,20 @@ def _custom_health(finder: Finder, group: Group, pods: Sequence[_OwnedPod]) -> C
     try:
         scale = _read_scale(finder, group, pods[0].owners[-1])
     except PlatformError as error:  # RBAC returns 403 even if the subresource does not exist
-        scale, problem = None, f"its scale subresource cannot be read ({error})"
+        scale, problem = None, f"the resource's scale subresource cannot be read ({error})"
     else:
-        problem = "it has no scale subresource"
+        problem = "the resource has no scale subresource"
     if scale is not None:
         wanted, present = at(scale, "spec.replicas") or 0, at(scale, "status.replicas") or 0
-        moving = f"it has {present} pods, but the desired count is {wanted}" if present > wanted else ""
+        moving = f"the workload has {present} pods, but the desired count is {wanted}" if present > wanted else ""
         detail = f"{len(ready_pods)} of {wanted} pods of {group} are ready"
         health = Health(len(ready_pods) >= wanted, len(ready_pods), wanted, detail, moving=moving, up=ready_pods)
         return CustomHealth(health, group)
     # Adding up several workloads would let the replicas of one hide the loss of another's only pod.
     below, *others = {pod.workload for pod in pods if not pod.has_finished} or {None}
     if below is None or others:
-        why = f"{problem}, and its pods are not all in one Deployment, StatefulSet or DaemonSet"
-        return CustomHealth(_uncounted(f"{group} cannot be counted: {why}"), group)
+        why = f"{problem}, and its pods do not belong to a single Deployment, StatefulSet or DaemonSet"
+        return CustomHealth(_uncounted(f"cannot determine the desired pod count of {group}: {why}"), group)
     workload = _read(finder, below)
     return CustomHealth(count_ready(below, workload, lambda _uid, _query: ready_pods), below, workload)
 

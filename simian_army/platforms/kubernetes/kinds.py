@@ -126,7 +126,7 @@ _SERVICE_USERS = (
     Kind("azmonitoring.coreos.com", "v1", "servicemonitors", "ServiceMonitor", optional=True),
     Kind("operator.victoriametrics.com", "v1beta1", "vmservicescrapes", "VMServiceScrape", optional=True),
 )
-"""The kinds that route traffic to pods through a Service's endpoints. They are only read."""
+"""The kinds that route traffic to pods through a Service's endpoints. Simian Army never modifies them."""
 
 _FOR_TEST_PODS = (
     Kind("scheduling.k8s.io", "v1", "priorityclasses", "PriorityClass", namespaced=False, optional=True),
@@ -176,7 +176,7 @@ MAKERS = frozenset({"deployment", "replicaset", "statefulset", "daemonset", "job
 
 PDB, HPA = "pdb", "hpa"
 FLOORS = {PDB: BUDGET, HPA: AUTOSCALER}
-"""The limits that ``safety.quorum`` can name, each with the kind to list for it."""
+"""Maps the ``pdb`` and ``hpa`` options of ``safety.quorum`` to the Kubernetes kinds that they refer to."""
 
 WEBHOOKS = {
     VALIDATING: "validating webhook",
@@ -184,7 +184,7 @@ WEBHOOKS = {
     API_SERVICE: "API service",
     CRD: "conversion of",
 }
-"""The kinds that make the API server call a Service, each with its name in messages."""
+"""The kinds that make the API server call a Service. Each value is the text that introduces the object in messages."""
 
 
 def find_kind(name: str) -> Kind:

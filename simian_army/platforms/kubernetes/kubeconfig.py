@@ -17,7 +17,7 @@ Entry = dict[str, Any]
 T = TypeVar("T")
 
 _HEADER_NAME = "!#$&'*+^`|"
-"""The characters that are valid in a header name, and so are not percent-encoded, besides the URL-safe ones."""
+"""Characters that are not URL-safe but are valid in an HTTP header name, and so need no percent-encoding there."""
 
 
 class ClusterEntry(Value, rename="kebab"):
@@ -106,9 +106,9 @@ class Kubeconfig(Value):
         """
         cluster, user = self.contexts[name].cluster, self.contexts[name].user
         if not cluster or cluster not in self.clusters:
-            raise ValueError(f"its cluster {cluster!r} is not defined")
+            raise ValueError(f"cluster {cluster!r} is not defined in the kubeconfig")
         if user and user not in self.users:
-            raise ValueError(f"its user {user!r} is not defined")
+            raise ValueError(f"user {user!r} is not defined in the kubeconfig")
         entry = self.users[user] if user else {"folder": ""}
         return Context(name, _convert(self.clusters[cluster], ClusterEntry), _convert(entry, User))
 
@@ -154,7 +154,7 @@ def _convert(entry: Entry, kind: type[T]) -> T:
     try:
         return msgspec.convert({key: value for key, value in entry.items() if value is not None}, kind)
     except msgspec.ValidationError as error:
-        raise ValueError(f"its {kind.__name__.lower()} cannot be read: {error}") from None
+        raise ValueError(f"invalid {kind.__name__.lower()} entry: {error}") from None
 
 
 def impersonation_headers(user: User) -> tuple[Header, ...]:
@@ -166,7 +166,7 @@ def impersonation_headers(user: User) -> tuple[Header, ...]:
     if not user.impersonated:
         more = {"as-uid": user.as_uid, "as-groups": user.as_groups, "as-user-extra": user.as_user_extra}
         if given := [key for key, value in more.items() if value]:
-            raise ValueError(f"its user has {given[0]} without `as`")
+            raise ValueError(f"the user entry sets `{given[0]}`, which requires `as` (the user to impersonate)")
         return ()
     return tuple((name, _as_sent(value)) for name, value in _impersonated(user))
 

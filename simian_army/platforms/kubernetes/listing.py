@@ -144,7 +144,7 @@ class ObjectLists:
             except Expired:
                 if not restarts_left:
                     raise
-                info("restarted", call=str(call), reason="410: the list's snapshot has expired")
+                info("restarted", call=str(call), reason="410: the continue token has expired")
             except Gone:
                 if call.kind and call.kind.optional:
                     return []
@@ -171,7 +171,7 @@ class ObjectLists:
                     break
                 if page.next == token:
                     raise PlatformError(
-                        f"{self.client.host}: {call}: the list never ends, because a page links back to itself"
+                        f"{self.client.host}: {call}: pagination failed: the server repeated a continue token"
                     )
                 token = page.next
         finally:
@@ -240,7 +240,7 @@ class MetadataLists(Value):
         call = Call("get", kind, scope, name, partial=True)
         client = self.lists.client
         try:
-            obj, reason = decode_object(client.host, call, client.read(call)), "its metadata cannot be read"
+            obj, reason = decode_object(client.host, call, client.read(call)), "invalid object metadata"
             meta = parse_metadata(obj, self.lists.forms)
         except PlatformError as error:
             meta, reason = None, str(error)

@@ -60,7 +60,7 @@ class ManifestClient(KubernetesClient):
             name = "PartialObjectMetadataList" if call.partial else f"{call.kind.name}List"
             return msgspec.json.encode({"kind": name, "metadata": {}, "items": found})
         if not found:
-            raise Gone(f"the manifests have no {call}")
+            raise Gone(f"{call}: not found in the manifests")
         return msgspec.json.encode(found[0])
 
 

@@ -18,7 +18,9 @@ _LABEL = "/metadata/labels/" + marks.LABEL.replace("/", "~1")
 
 
 def add_mark(obj: Json, mark: Mark) -> list[Json]:
-    """Return the JSON Patch operations that mark an object. They fail if the object has changed since it was read.
+    """Return the JSON Patch operations that add a fault mark (a label and annotations) to an object.
+
+    The patch fails if the object has changed since it was read.
 
     Raises:
         Refused: the object is already marked.
@@ -37,7 +39,7 @@ def add_mark(obj: Json, mark: Mark) -> list[Json]:
 
 
 def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda _: True) -> list[Json]:
-    """Return the JSON Patch operations that remove the mark of a run; empty if the object has no such mark.
+    """Return the JSON Patch operations that remove a run's fault mark; empty if the object has no such mark.
 
     A damaged mark is removed too. A mark from another run is left in place if ``genuine`` confirms that its signature
     is valid for this object.
@@ -85,7 +87,7 @@ def place_of(obj: Json) -> str:
 
 
 def marked_lists(namespaces: tuple[str, ...], extra: Collection[str], kinds: Sequence[Kind] = ()) -> list[Call]:
-    """Return the list requests that find every marked node, pod, and object of ``kinds``.
+    """Return the list requests that find fault marks on nodes, pods, and objects of ``kinds``.
 
     They cover the configured namespaces and those in ``extra``.
     """

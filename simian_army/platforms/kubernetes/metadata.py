@@ -111,7 +111,7 @@ class SharedLabels:
 
 
 _REFUSALS = (("opt_out", annotation_key(OPT_OUT)), ("spare_on", annotation_key(SPARE_ON)))
-"""The opt-out annotations, which are always parsed, each as its field name and the label key that it is merged as."""
+"""The opt-out annotations, as (field name, label key) pairs. They are always parsed and merged into the labels."""
 
 
 class MetadataParser:

@@ -41,7 +41,7 @@ class NodeConditions(Value):
         if conditions is None:
             return {}
         if not isinstance(conditions, list) or not all(isinstance(condition, dict) for condition in conditions):
-            raise PlatformError(f"{self.client.host}: {call}: its conditions cannot be read")
+            raise PlatformError(f"{self.client.host}: {call}: cannot parse the node's conditions")
         return {str(condition.get("type")): str(condition.get("status")) for condition in conditions}
 
 

@@ -144,7 +144,10 @@ READ_FOR: Mapping[str, frozenset[str]] = {
     "scaled": frozenset({AUTOSCALERS}),
     "served": frozenset({SERVICES}),
 }
-"""The conditions in ``TABLE`` that depend on which facts are requested, each with the facts that trigger it."""
+"""Maps a ``when`` condition in ``TABLE`` to the target facts that enable it.
+
+For example, the ``budgets`` permissions are needed only if a selector requests a fact about PodDisruptionBudgets.
+"""
 
 
 def reaches(kind: object) -> bool:
@@ -174,7 +177,7 @@ def is_powerful(kind: object) -> bool:
 
 
 Program: TypeAlias = Literal["agent", "watchdog", "leaver"]
-"""The agent, the watchdog that reverts its faults if it dies, and ``simian leave``, which uninstalls both."""
+"""A component that needs RBAC permissions: the agent, its watchdog, or the uninstaller (``simian leave``)."""
 
 PROGRAMS: tuple[Program, ...] = ("agent", "watchdog", "leaver")
 

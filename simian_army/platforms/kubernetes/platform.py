@@ -71,7 +71,7 @@ LONGEST_LOG_LINE = 10_000
 """The maximum number of bytes read from one log line."""
 
 MARGIN = 2.0
-"""Seconds by which the leader lease must outlast a request's timeout, so that only the leader sends writes."""
+"""A safety margin, in seconds. The leader lease must outlast a write request's timeout by at least this much."""
 
 
 @with_older_names("KubernetesNearPort")
@@ -157,7 +157,7 @@ class Kubernetes(Value):
             return None
         meta = parse_metadata(obj, self.finder.lists.forms)
         if meta is None:
-            raise PlatformError(f"{self.client.host}: {target}: its metadata cannot be read")
+            raise PlatformError(f"{self.client.host}: {target}: cannot parse the object's metadata")
         owners = self.finder.owners()
         owners.learn([meta])
         facts = {
@@ -203,7 +203,7 @@ class Kubernetes(Value):
         return Identity(self.name, "", session.host, self.settings.embedded, name=name, authority=session.authority)
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield every marked node, pod and object of the configured kinds.
+        """Yield every object that has a fault mark, searching nodes, pods and the configured kinds.
 
         If a list request fails, the objects from the other lists are yielded first, and then the error is raised.
         """
@@ -313,7 +313,7 @@ class Kubernetes(Value):
             return self._change(_patch_call(target, operations))
         except Conflict as error:
             if self.get(target) is None:
-                raise Gone(f"{target}: another object now has that name: {error}") from error
+                raise Gone(f"{target}: the object was deleted or replaced: {error}") from error
             raise
 
     def patch_status(self, target: Target, operations: Sequence[Json]) -> None:
@@ -452,7 +452,9 @@ class Kubernetes(Value):
             if NO_DRY_RUN not in str(refusal):
                 raise
         except Unknown as error:
-            raise PlatformError(f"{error.problem or error}; this was only a dry run") from error
+            raise PlatformError(
+                f"{error.problem or error}; the request was a dry run, so nothing was changed"
+            ) from error
 
     def _with_marks(self, call: Call, entries: Sequence[Entry]) -> Iterator[tuple[Target, Mark | None]]:
         owners = self.finder.owners()

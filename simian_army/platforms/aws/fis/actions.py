@@ -58,7 +58,7 @@ _STRESS = (
     r"arn:[a-z-]+:ssm:[a-z0-9-]*::document/AWSFIS-Run-"
     r"(CPU-Stress|Disk-Fill|IO-Stress|Memory-Stress|Network-(Blackhole-Port|(Latency|Packet-Loss)(-Sources)?))"
 )
-"""The SSM documents that roll back their own changes. An ARN without an account ID is owned by AWS."""
+"""Matches the AWS-owned SSM documents that roll back their own changes. AWS-owned ARNs have no account ID."""
 
 _DURATIONS = ("duration", "startInstancesAfterDuration", "durationBeforeInterruption", "maxDuration")
 _SPOT_NOTICE = timedelta(minutes=2)

@@ -24,13 +24,13 @@ from simian_army.platforms.aws.resources.caches import GROUP as CACHE_GROUP
 from simian_army.platforms.aws.resources.databases import hosts_of
 
 Found: TypeAlias = tuple[Target, Json]
-"""A target, with AWS's description of it if that was read."""
+"""A target and its description from the AWS API. The description is empty if it was not fetched."""
 
 _GATEWAYS = ("natgateway", "transitgateway", "gatewayloadbalancer", "gatewayloadbalancerendpoint", "vpcendpoint")
 """The types of network interface that carry the traffic of other subnets. AWS spells them in several ways."""
 
 _DATABASES = ("amazon-rds", "amazon-elasticache", "RDSNetworkInterface", "ElastiCache")
-"""The requester and description prefixes of network interfaces that belong to a database or cache."""
+"""A network interface belongs to a database or cache if its RequesterId or Description starts with one of these."""
 
 
 def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Target]:

@@ -24,7 +24,7 @@ REACH = "experiment-reach"
 """The selector kind that finds all resources that a template can affect."""
 
 CHOSEN_BY, CARRIES, LOST_IN_STOP, UNFIT, IS_DATABASE = "chosenBy", "carries", "lostInStop", "unfit", "isDatabase"
-"""The facts about a resource that a template can affect.
+"""The keys in ``Target.facts`` that describe a resource which an FIS template can affect.
 
 - ``CHOSEN_BY``: the names of the template targets that may select it.
 - ``CARRIES``: the IDs of the resources that run on it, such as a subnet's instances.
@@ -48,7 +48,7 @@ TAGGED_TYPES = {
     "aws:dynamodb:global-table": ("table", "dynamodb:table"),
     "aws:kinesis:stream": ("stream", "kinesis:stream"),
 }
-"""The resource types that are found through the tagging API, each with its target kind and its type in that API."""
+"""The FIS resource types that are found through the tagging API. Values are (target kind, tagging API type)."""
 
 RESOURCE_TYPES = frozenset({INSTANCE, SPOT, VOLUME, SUBNET, GROUP, ROLE, DB_CLUSTER, DB, *TAGGED_TYPES})
 """The resource types whose blast radius can be checked."""

@@ -58,14 +58,14 @@ class Resources(ABC):
     def health(self, region_client: RegionClient, group: Group) -> Health:
         """Return the health of a group whose kind is in ``group_kinds``."""
         del region_client
-        return Health(None, 0, 0, f"health unknown: the desired size of {group} is unknown")
+        return Health(None, 0, 0, f"health unknown: cannot determine the desired size of {group}")
 
     def write_tags(self, region_client: RegionClient, arn: str, tags: Mapping[str, str]) -> None:
         """Add the tags that mark an active fault, without propagating them to other resources."""
         del region_client, tags
-        raise Refused(f"{arn}: a {self.kind} cannot be marked")
+        raise Refused(f"{arn}: tagging is not supported for {self.kind} targets")
 
     def remove_tags(self, region_client: RegionClient, arn: str, tags: Mapping[str, str]) -> None:
         """Remove the tags that mark an active fault."""
         del region_client, tags
-        raise Refused(f"{arn}: a {self.kind} cannot be marked")
+        raise Refused(f"{arn}: tagging is not supported for {self.kind} targets")

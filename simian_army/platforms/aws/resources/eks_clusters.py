@@ -24,7 +24,7 @@ CLUSTER = "EksCluster"
 
 
 class EksClusters(Resources):
-    """Targets of the kind ``eks-cluster``, with the fact ``status``. Their zones are unknown."""
+    """EKS clusters, as targets of the kind ``eks-cluster``. Each has a ``status`` fact, but no zone information."""
 
     kind: ClassVar[str] = "eks-cluster"
     group_kinds: ClassVar[tuple[str, ...]] = (CLUSTER,)

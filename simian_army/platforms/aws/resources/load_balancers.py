@@ -23,7 +23,7 @@ BALANCER = "LoadBalancer"
 
 HEALTHY = "healthy"
 _AILING = ("initial", "unhealthy", "unhealthy.draining")
-"""The states of targets that should get requests but do not. Other targets are deregistered or not health-checked."""
+"""The ELB target states that count as unhealthy. Deregistered targets and those without health checks are ignored."""
 
 _ARNS_PER_REQUEST = 20
 _ABSENT = "arn:{partition}:elasticloadbalancing:{region}:{account}:%s/check/0000000000000000"
@@ -31,7 +31,7 @@ _ABSENT_BALANCER = _ABSENT % "loadbalancer/app"
 
 
 class LoadBalancers(Resources):
-    """Targets of the kind ``load-balancer``, with the fact ``type``: ``application`` or ``network``."""
+    """Load balancers, as targets of the kind ``load-balancer``. The ``type`` fact is ``application`` or ``network``."""
 
     kind: ClassVar[str] = "load-balancer"
     group_kinds: ClassVar[tuple[str, ...]] = (BALANCER,)
@@ -91,7 +91,7 @@ class LoadBalancers(Resources):
 class TargetGroups(Resources):
     """ELB target groups.
 
-    No fault targets them directly, but a load balancer gets a fault only if its target groups have opted in.
+    No fault targets them directly, but a load balancer is eligible for faults only if its target groups have opted in.
     """
 
     kind: ClassVar[str] = "target-group"

@@ -26,7 +26,7 @@ _NO_TARGET_GROUP = "arn:{partition}:elasticloadbalancing:{region}:{account}:targ
 
 
 class Tasks(Resources):
-    """Targets of the kind ``task``: tasks that are running and meant to keep running.
+    """ECS tasks whose current and desired status are both RUNNING, as targets of the kind ``task``.
 
     Their facts are ``service`` (the service name, or empty), ``Name`` (the task ID), the images and the revision, plus
     those from ``ecs.service_facts`` if the service can be read.
