@@ -169,7 +169,7 @@ class ProbeServer(Value):
             location = self.said(urlsplit(redirect_url).netloc.rpartition("@")[2])
         except HttpError as error:
             explained = {
-                "untrusted": f"{error}; set {self.settings[1]} to a file with the server's CA certificate",
+                "untrusted": f"{error}; set {self.settings[1]} to the path of the server's CA certificate",
                 "timeout": f"no response within {self.timeout:g} s",
             }
             raise PlatformError(explained.get(error.code) or self.said(f"no complete response: {error}")) from error
@@ -183,4 +183,4 @@ class ProbeServer(Value):
 
 def redirected(reply: ProbeResponse) -> str:
     """Return the error message for a redirect, which is never followed."""
-    return f"{reply.status}: the server redirects to {reply.location}, but redirects are not followed; use that URL"
+    return f"{reply.status}: the server redirects to {reply.location}, but redirects are not followed; update the URL"

@@ -20,7 +20,7 @@ NEWEST = ("latency_offset", "1ms")
 """The query parameter that makes VictoriaMetrics return current values. By default, it ignores the last 30 s."""
 
 HINT = "PromQL info:"
-"""The prefix of hints that Prometheus 2.48 to 2.53 lists as warnings, although the result is complete."""
+"""The prefix of informational messages, which are ignored. Prometheus 2.48 to 2.53 returns them as warnings."""
 
 _PART = r"""(?P<comment>\#[^\n]*)
       | (?P<text>"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*')
@@ -31,13 +31,16 @@ _PART = r"""(?P<comment>\#[^\n]*)
 
 _PLACEHOLDER = re.compile(r"\$([A-Za-z_][A-Za-z0-9_]*)")
 _MATCH_OPERATOR = r"(?<![=!<>~])(=|!=|=~|!~)\s*$"
-"""The operator between a label and its value, at the end of a string. Does not match ``>=`` or ``==``."""
+"""Matches a label matcher's operator at the end of a string. Does not match ``>=`` or ``==``."""
 
 _SELF_CONTAINED = r"\[\^?[\w.:/-]+\]|(?<=.)\{\d+(?:,\d*)?\}|\\\\[.dw-]|\(\?:"
 """Regex syntax that cannot affect a placeholder: ``[a-z]``, ``x{5}``, a simple escape, or a non-capturing group."""
 
 _UNSAFE_PATTERN = r"[\[\]{}\\]|\(\?|^[*+?]"
-"""Matches the remaining regex syntax, which could change what a placeholder's value matches."""
+"""Detects regex syntax that could change the meaning of a placeholder's value, such as a flag or a quantifier.
+
+Replace the harmless syntax that ``_SELF_CONTAINED`` matches before applying this pattern.
+"""
 
 _PATTERN_CHARACTER = r"[\\.+*?()|\[\]{}^$]"
 _MATCHER = re.compile(r"""\s*[a-zA-Z_][a-zA-Z0-9_]*\s*(?:=~|!~|!=|=)\s*(?:"(?:\\.|[^"\\\n])*"|[^\s"'`{},\\\#]+)\s*""")
@@ -133,10 +136,10 @@ def _split_at_placeholders(text: str, names: Sequence[str], *, pattern: bool) ->
     parts += [inner[end:], quote]
     literals = [part for part in parts if isinstance(part, str)]
     if pattern and any(re.search(_UNSAFE_PATTERN, re.sub(_SELF_CONTAINED, "x", part)) for part in literals):
-        rule = "a placeholder cannot be repeated, or combined with regex flags, complex escapes or complex classes"
-        raise ValueError(f"{quoted(text)}: {rule}; use simple classes such as [a-z0-9]+ next to the placeholder")
+        rule = "placeholders cannot take a quantifier or be mixed with regex flags, complex escapes or complex classes"
+        raise ValueError(f"{quoted(text)}: {rule}; use only simple patterns such as [a-z0-9]+ around them")
     if any(part.endswith("\\") for part in literals):
-        raise ValueError(f"{quoted(text)}: a placeholder may not follow a backslash")
+        raise ValueError(f"{quoted(text)}: a placeholder must not follow a backslash")
     return parts
 
 

@@ -18,10 +18,10 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import Value
 
 SETTLE = timedelta(seconds=30)
-"""How long a platform may show stale or incomplete marks after a change. AWS tag listings lag behind writes."""
+"""How long a platform may show stale or incomplete fault marks after a change. AWS tag listings lag behind writes."""
 
 UNREADABLE = "unread"
-"""The rule name for warnings about unreadable marks or records."""
+"""The rule name for warnings about unreadable fault marks or watchdog records."""
 
 
 class LedgerWarning(Value):

@@ -21,7 +21,7 @@ from simian_army.recovery.ledger_warnings import LedgerWarning
 from simian_army.recovery.orphans import MARK, FaultStatus, OrphanedFault, Orphans, run_of_mark
 
 MarkedTarget: TypeAlias = tuple[Target, Mark | None]
-"""A target and the mark on it. The mark is None if this fleet did not sign it for this target."""
+"""A target and its fault mark. The mark is None if its signature is not valid for this target."""
 
 
 class ScanStart(Value):
@@ -40,7 +40,7 @@ class ScanStart(Value):
 class MarkScan(Value):
     """Finds leftover faults by the marks on their targets.
 
-    A mark is valid only if this fleet signed it and the signature covers the id of the fault's target.
+    A mark is valid only if it is signed with the configured key and the signature covers the id of the fault's target.
     """
 
     platforms: Mapping[str, Platform]
@@ -87,11 +87,11 @@ class MarkScan(Value):
         if history.status is FaultStatus.REVERTED:
             self.orphans.warnings.write(_replayed(target, mark, run))
             return False
-        why = f"the target has a mark from run {mark.run}, which is not in the ledger"
+        why = f"the target has a fault mark from run {mark.run}, but that run is not in the ledger"
         if history.status is FaultStatus.UNPROVED:
             why = (
-                f"run {mark.run} is recorded as {history.end_phase}, but its mark is on the target, so the injection "
-                "took effect late"
+                f"run {mark.run} is recorded as {history.end_phase}, but its fault mark is on the target, so the "
+                "injection must have taken effect after the run ended"
             )
         fault = Fault(mark.kind, target, undo=mark.undo)
         return self.orphans.revert(OrphanedFault(run, fault, mark, MARK, why), history)
@@ -142,8 +142,8 @@ def scopes_by_platform(pairs: Iterable[tuple[str, str]]) -> dict[str, frozenset[
 
 def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
     detail = (
-        f"{target} has the mark of run {mark.run} ({mark.kind}), which was already reverted. The mark is ignored, "
-        "because it reappeared when an old copy of the object was restored. Check who restored the object and what "
+        f"{target} has a fault mark from run {mark.run} ({mark.kind}), but that fault was already reverted. An old "
+        "copy of the object must have been restored, so the mark is ignored. Check who restored the object and what "
         f"else was changed, then remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("replayed-mark", marks.to_text(mark), detail, target, run)
@@ -151,21 +151,22 @@ def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
 
 def _copied(target: Target, text: str, origin: str) -> LedgerWarning:
     detail = (
-        f"{target} has a mark that is valid only for {origin}, so the mark is ignored. Check who copied it, then "
+        f"{target} has a fault mark that was copied from {origin}. The mark is ignored. Check who copied it, then "
         f"remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("copied-mark", text, detail, target)
 
 
 def _forged(target: Target, text: str) -> LedgerWarning:
-    problem, origin = "a mark that this fleet did not sign" if text else f"the label {marks.LABEL} without a mark", ""
+    problem = "a fault mark with an invalid signature" if text else f"a stray {marks.LABEL} label"
+    origin = ""
     if mark := marks.from_text(text):
-        fault = f"{quoted(mark.kind)} of fleet {quoted(mark.fleet)} until {mark.deadline:%Y-%m-%d %H:%M} UTC"
+        fault = f"{quoted(mark.kind)} (fleet {quoted(mark.fleet)}, deadline {mark.deadline:%Y-%m-%d %H:%M} UTC)"
         origin = (
-            f"The mark names the fault {fault}. An earlier installation with a different key may have left it behind. "
+            f"The mark describes the fault {fault}, and may be left over from an installation with a different key. "
         )
     detail = (
-        f"{target} has {problem}, which is ignored. {origin}Check the target, undo any changes manually, then remove "
+        f"ignoring {problem} on {target}. {origin}Check the target, undo any changes manually, then remove "
         f"{marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("forged-mark", text, detail, target)

@@ -156,7 +156,7 @@ def _as_recorded(orphan: OrphanedFault, history: FaultHistory) -> OrphanedFault:
 def _missing_kind(orphan: OrphanedFault) -> LedgerWarning:
     kind, target = orphan.fault.kind, orphan.fault.target
     detail = (
-        f"a {orphan.by} of run {orphan.run.id} shows that {kind} is active, but that fault kind is not available. "
+        f"found a fault {orphan.by} from run {orphan.run.id}, but the fault kind {kind} is not available. "
         f"Install its plug-in, or add the platform {target.platform} back to the configuration; the fault will then "
         "be reverted within a minute"
     )

@@ -74,7 +74,7 @@ class RecordScan(Value):
 
     def _record_revert(self, record: CheckedRecord, held: HeldFault, history: FaultHistory) -> None:
         """Record in the ledger that the watchdog reverted a fault, then delete the fault's watchdog record."""
-        why = Reason(Code.BY_WATCHDOG, f"the watchdog reverted it; {_why(held, history)}")
+        why = Reason(Code.BY_WATCHDOG, f"the watchdog reverted the fault; {_why(held, history)}")
         data = EndData(why=why, detail=record.revert_proof, fault=held.fault.kind)
         reverted = self.orphans.context.event_factory.create(
             Phase.REVERTED, held.run, held.fault.target, data, key=f"buried/{record.name}"
@@ -98,13 +98,14 @@ class RecordScan(Value):
 
 def _why(held: HeldFault, history: FaultHistory) -> str:
     if history.status is FaultStatus.UNKNOWN:
-        return f"the watchdog has a record of run {held.run.id}, which is not in the ledger"
+        return f"the watchdog has a record of run {held.run.id}, but that run is not in the ledger"
     return f"run {held.run.id} is recorded as {history.end_phase}, but its watchdog record still exists"
 
 
 def _forged(record: CheckedRecord) -> LedgerWarning:
     detail = (
-        f"the watchdog record {record.name} was not written by this fleet with its current key, so it is ignored. If a "
-        f"fault that you expect is missing from `{simian('status')}`, check that fault's target. Then delete the record"
+        f"ignoring the watchdog record {record.name}, which is not signed with the configured key and fleet name. If "
+        f"`{simian('status')}` does not list the recorded fault, check the target for leftover changes. Then delete "
+        "the record"
     )
     return LedgerWarning("forged-record", f"{record.name}\0{record.text}", detail)

@@ -31,7 +31,10 @@ from simian_army.recovery.watchdog.record import CheckedRecord
 from simian_army.results.record import reverted_by_watchdog
 
 FIRST_LOOK_BACK = timedelta(days=31)
-"""How far back the first scan searches the ledger for scopes that may have marks but are no longer configured."""
+"""How much ledger history the first scan reads to find the scopes (such as namespaces) of earlier faults.
+
+These scopes are searched for fault marks even if they have since been removed from the configuration.
+"""
 
 OVERLAP = timedelta(hours=1)
 """How far each later scan overlaps the previous one, to allow for clock skew between agents."""
@@ -220,11 +223,11 @@ def _end_reason(event: AuditEvent, phase: Phase, now: datetime, revert_proof: st
     if revert_proof:  # this text is unsigned, so the fault holder reverts again and verifies
         return reverted_by_watchdog(revert_proof)
     if phase is Phase.INTENDED:
-        return Reason(Code.TAKEN_OVER, "the process crashed before it recorded the outcome")
+        return Reason(Code.TAKEN_OVER, "the process crashed before it recorded whether the injection succeeded")
     if IntentData.of(event).is_test:
-        return Reason(Code.TAKEN_OVER, "the process that ran the tests has ended")
+        return Reason(Code.TAKEN_OVER, "the process that was running the resilience tests has exited")
     if phase is Phase.STUCK:
-        return Reason(Code.TAKEN_OVER, "the fault was stuck")
+        return Reason(Code.TAKEN_OVER, "an earlier attempt to revert the fault failed")
     if now < event.at - CLOCK_TOLERANCE:
         text = f"the clock was set back: it reads {now:%H:%M:%S}, but the fault started at {event.at:%H:%M:%S} (UTC)"
         return Reason(Code.TAKEN_OVER, text)

@@ -19,18 +19,18 @@ if TYPE_CHECKING:
 
 POLL_INTERVAL = 1.0  # seconds
 AGENT_SHARE = 0.3
-"""The fraction of the time limit that the agent gets to revert its own faults."""
+"""The fraction of the uninstall timeout that is spent waiting for the agent to revert its own faults."""
 
 Report: TypeAlias = Callable[[str], None]
 """A callback that reports each completed step to the user."""
 
 
 class UninstallError(SimianError):
-    """The fleet cannot be removed yet. The message lists what blocks the removal."""
+    """Simian Army cannot be uninstalled yet. The message lists the reasons."""
 
 
 class Uninstaller(Value):
-    """Removes one fleet. The removal can be interrupted at any step and run again.
+    """Removes one fleet (an installation of Simian Army). The removal can be interrupted at any step and run again.
 
     Each function in ``leftover_finders`` returns descriptions of extra objects that faults left behind, with advice on
     what to do with them. ``reports`` are the fleet's policy reports, or None if it writes none. ``has_game_days`` is
@@ -79,7 +79,7 @@ class Uninstaller(Value):
         if names.halt:
             self.objects.remove_halt(names.halt, names.configmap)
         left = "GameDay objects and their CRD are kept" if self.has_game_days else "nothing is left"
-        report(f"removed the watchdog records, the Lease and the halt; {left}")
+        report(f"removed the watchdog records, the Lease and the halt ConfigMap; {left}")
 
     def _nothing_is_held(self) -> bool:
         return all(record.revert_proof for record in self.records.all())
@@ -92,7 +92,7 @@ class Uninstaller(Value):
                 self.clock, partial(self._has_no_pods, name), end - self.clock.monotonic(), POLL_INTERVAL
             ):
                 pods = ", ".join(self.objects.pods(self.names.home, name))
-                raise UninstallError(f"{name} was scaled to 0 but still has pods: {pods}; the fleet stays halted")
+                raise UninstallError(f"{name} was scaled to 0 but still has pods: {pods}; the halt remains in effect")
             report(f"{name} has stopped")
 
     def _has_no_pods(self, deployment: str) -> bool:
@@ -107,7 +107,8 @@ class Uninstaller(Value):
         ]
         problems += [*found_faults.doubts, *self._leftovers()]
         if problems:
-            raise UninstallError("\n  ".join(["the fleet stays halted, and its watchdog keeps running:", *problems]))
+            heading = "cannot finish uninstalling (the halt remains in effect, and the watchdog is still running):"
+            raise UninstallError("\n  ".join([heading, *problems]))
 
     def _leftovers(self) -> list[str]:
         try:

@@ -30,14 +30,14 @@ WORKERS = 8
 RETRY_AFTER = 0.5
 """Seconds between revert attempts."""
 OLD = timedelta(days=1)
-"""The age past its deadline after which a mark is reverted only if the user names its run.
+"""If a fault mark expired longer ago than this, the fault is reverted only if the user specifies its run ID.
 
-Only the ledger could show whether the fault was already reverted and the mark put back afterwards.
+The mark may have been restored from an old copy after the fault was reverted, and only the ledger could rule that out.
 """
 
 
 class FoundFaults(Value):
-    """The faults that were found without the ledger, and the names of their records, by run and target id.
+    """The result of searching for faults without the ledger. Watchdog record names are keyed by run ID and target ID.
 
     ``doubts`` has messages about read failures and about old marks that need an operator's decision. ``has_old_marks``
     is true if there are any such marks.
@@ -57,7 +57,7 @@ class RevertedFault(Value):
 
 
 class LedgerlessRevert(Value):
-    """Finds and reverts faults. It needs no ledger, lease or guard, and changes only targets and records.
+    """Finds and reverts faults without the ledger, the lease or the guards. Changes only targets and watchdog records.
 
     ``cluster_uid`` is the uid of the configured cluster. It is empty if no cluster is configured, or if the kubeconfig
     context cannot point to a different cluster.
@@ -142,9 +142,9 @@ class LedgerlessRevert(Value):
             held = record.held
             if held is None:
                 doubts.append(
-                    f"the record {record.name} was not written by this fleet with its current key, and may be from "
-                    "an earlier installation. Check what the recorded fault changed, then delete the record from "
-                    f"{self.records.records.place}"
+                    f"the watchdog record {record.name} is not signed with the configured key and fleet name, and may "
+                    "be from an earlier installation. Check the fault's target for leftover changes, then delete the "
+                    f"record from {self.records.records.place}"
                 )
                 continue
             yield record.name, OrphanedFault(held.run, held.fault, held.mark, RECORD)
@@ -154,12 +154,12 @@ class LedgerlessRevert(Value):
             try:
                 for target, mark in platform.marked(scopes.get(name, frozenset())):
                     if mark is None:
-                        doubts.append(f"{target} has a mark that this fleet did not sign; check the target manually")
+                        doubts.append(f"{target} has an invalid fault mark; check the target for leftover changes")
                         continue
                     fault = Fault(mark.kind, target, undo=mark.undo)
                     yield OrphanedFault(run_of_mark(mark), fault, mark, MARK)
             except SimianError as error:
-                doubts.append(f"the marks on {name} cannot be read: {error}")
+                doubts.append(f"cannot scan {name} for fault marks: {error}")
 
     def _revert_one(self, orphan: OrphanedFault) -> RevertedFault:
         kind = self.kinds.get(orphan.fault.kind)
@@ -186,9 +186,9 @@ def _old_mark(orphan: OrphanedFault) -> str:
     target, fault, end = orphan.fault.target, orphan.fault.kind, orphan.mark.deadline
     undo = simian("revert {}", orphan.run.id)
     return (
-        f"{target} has the mark of a {fault} that should have ended on {end:%Y-%m-%d}. It was not reverted, because "
-        f"the mark may be an old copy that was restored later. Run `{undo}` to revert the fault. If the fault has "
-        f"already ended, {_how_to_remove_mark(target)}"
+        f"{target} has a fault mark ({fault}) that expired on {end:%Y-%m-%d}. The fault was not reverted, because "
+        f"the mark may have been restored from an old copy of the object. If the fault is still active, run `{undo}`. "
+        f"Otherwise, {_how_to_remove_mark(target)}"
     )
 
 

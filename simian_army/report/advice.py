@@ -23,12 +23,12 @@ def to_look_at(group: str) -> Iterator[Advice]:
     kind, _, name = workload.partition("/")
     if name and "/" not in name and is_kind(kind):  # AWS group names have more parts
         describe = kubectl("describe {} {} --namespace {}", kind.lower(), name, scope)
-        yield Advice(f"Check now whether {scope}/{name} is healthy", describe)
+        yield Advice(f"Check whether {scope}/{name} is healthy now", describe)
 
 
 def to_record_cause(run: str) -> Advice:
     """Return the command that records why a run failed."""
-    return Advice("Record the cause to allow faults on this workload again", simian("analyse {}", run))
+    return Advice("To allow faults on this workload again, record the cause of the failure", simian("analyse {}", run))
 
 
 def to_allow(denied: Iterable[Denied]) -> Iterator[Advice]:
@@ -40,11 +40,11 @@ def to_allow(denied: Iterable[Denied]) -> Iterator[Advice]:
     for change, names in targets.items():
         text = f"To allow a fault on {join_first(names, 1)}"
         is_command = change.split(" ", 1)[0] in SHELL_COMMANDS
-        yield Advice(f"{text}, if its owner agrees", change) if is_command else Advice(f"{text}: {change}")
+        yield Advice(f"{text} (with the owner's approval)", change) if is_command else Advice(f"{text}: {change}")
 
 
 def how_to_include(events: Sequence[AuditEvent]) -> list[Advice]:
     """Return the command that shows why no target was eligible, or nothing for a dry run that found targets."""
     if any(event.phase is Phase.FIRED and not RunData.of(event).found for event in events):
-        return [Advice("Check what the monkey selects", simian("check"))]
+        return [Advice("Check which targets the monkey selects", simian("check"))]
     return [] if events[0].dry_run else [Advice("Find out how to allow faults on a target", simian("why TARGET"))]

@@ -17,11 +17,11 @@ from simian_army.report.words import element
 from simian_army.results.measurements import Sample
 
 NAMED_RELEASES = 7
-"""The maximum number of releases to label individually below a chart. With more, only the first and last are."""
+"""If a chart has more releases than this, only the first and the last are labelled."""
 
 
 class Lines(Value):
-    """One metric over time for two releases, and the new release's limit at each point. None means no data."""
+    """The three time series in a metric's chart: the new release, the old release and the limit. None means no data."""
 
     new: Series
     old: Series
@@ -60,7 +60,7 @@ def metric_charts(
     groups = {"affected": _series(metric.affected, judgement), "others": _series(metric.unaffected, judgement)}
     scale = Scale.around([sample.value for series in groups.values() for sample in series])
     svg = drawing(
-        f"{metric.name} over time, for the affected members and the rest",
+        f"{metric.name} over time, for affected vs. unaffected pods or instances",
         *marked(faults, axis),
         *(curve(name, series, scale, axis) for name, series in groups.items()),
     )
@@ -71,7 +71,7 @@ def metric_charts(
         enough = [log10(judgement.threshold)] if metric.role == "guard" and judgement.threshold > 1 else []
         scale = Scale.around([sample.value for sample in evidence], enough)
         svg = drawing(
-            f"evidence that {metric.name} got worse, over time",
+            f"statistical evidence of a regression in {metric.name} over time",
             *marked(faults, axis),
             *(limit_line(scale, limit) for limit in enough),
             curve("evidence", evidence, scale, axis),
@@ -109,7 +109,7 @@ def loss_chart(metric: Metric, loss: Loss) -> Chart:
     past = places((number, value) for number, value in enumerate(values) if names[number] == loss.past_since)
     labels = [*map(release_text, names if len(names) <= NAMED_RELEASES else [names[0], names[-1]])]
     svg = drawing(
-        f"{loss.name} over the releases, from {labels[0]} to {labels[-1]}",
+        f"cumulative change in {loss.name} across releases, from {labels[0]} to {labels[-1]}",
         element("path", class_="interval", d=f"M{'L'.join(places(outline))}Z"),
         limit_line(scale, limit),
         curve("values", _numbered(values), scale, axis),

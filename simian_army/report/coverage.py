@@ -10,7 +10,7 @@ from simian_army.report.model import Status
 from simian_army.results.coverage import MAX_AGE, NOT_OPTED_IN, TESTED, Coverage, WorkloadCoverage
 
 NAMED = 10
-"""The maximum number of workloads to name for one reason. The rest are only counted."""
+"""The maximum number of workloads to list by name in one table row or sentence. The rest are only counted."""
 
 NOT_APPLICABLE = "-"
 
@@ -31,7 +31,7 @@ STATUS_OF_STATE: Mapping[str, Status] = {
     "never run": "skipped",
     NOT_OPTED_IN: "skipped",
 }
-"""The report status that determines the colour of each coverage state."""
+"""Maps each coverage state to a report status, which determines its colour."""
 
 
 def status_of(coverage: Coverage) -> Status:

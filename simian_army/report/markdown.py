@@ -179,7 +179,7 @@ def _run(run: Section, *, is_only: bool) -> Iterator[str]:
     if run.faults:
         yield _table(("time (UTC)", "what happened"), ((f"{at:%H:%M:%S}", what) for at, what in time_line(run)))
     if run.probes:
-        heads = ("steady state", "result", *STAGES, "limit", "over time (fault in parentheses; x: failed sample)")
+        heads = ("steady state", "result", *STAGES, "limit", "timeline (fault period in parentheses; x = failed)")
         yield _table(
             heads,
             (
@@ -198,7 +198,7 @@ def _run(run: Section, *, is_only: bool) -> Iterator[str]:
     if run.judgement:
         overall = ("all metrics", run.judgement.verdict, judgement_text(run.judgement))
         metrics = ((metric.name, metric.status, metric.reason) for metric in notable_metrics(run.judgement))
-        yield _table(("affected compared with others", "result", "reason"), (overall, *metrics))
+        yield _table(("metric (affected vs. unaffected)", "result", "reason"), (overall, *metrics))
     if run.causes:
         causes = ((cause.number, cause.why, cause.remedy, cause.owner, remedy_state(cause)) for cause in run.causes)
         yield _table(("number", "cause", "remedy", "owner", "state"), causes)

@@ -24,8 +24,8 @@ from simian_army.results.requests import RequestTotals
 
 Status: TypeAlias = Literal["failed", "inconclusive", "passed", "skipped"]
 
-WHOLE_DAY = "Steady state from the first step to the last"
-"""The name of the only game day section that is not a step."""
+WHOLE_DAY = "Steady state throughout the game day"
+"""The title of the report section that covers a whole game day. Every other section covers one step."""
 
 WORST_FIRST: Sequence[Status] = ("failed", "inconclusive", "passed", "skipped")
 
@@ -54,7 +54,7 @@ STATUS_OF_METRIC: Mapping[MetricStatus, Status] = {
     "inconclusive": "inconclusive",
     "missing": "inconclusive",
 }
-"""The status for each result of a metric that the judge compared."""
+"""Maps the result of a metric comparison to a report status."""
 
 
 T = TypeVar("T")
@@ -278,7 +278,10 @@ class Report(Value):
 
 
 class Problem(Value):
-    """A fault from which a workload did not recover, the failure's causes, and the next test of that fault kind."""
+    """A failed test of a workload, with its recorded causes.
+
+    ``retest`` describes the result of the next test with the same fault kind.
+    """
 
     run: str
     at: datetime
@@ -330,7 +333,7 @@ class Recurrence(Value):
 
 
 class PeriodReport(Value):
-    """The workloads tested since a point in time, recurring problems, and all open remedies.
+    """The report for a period of time. It lists the tested workloads, recurring problems and all open remedies.
 
     ``coverage`` is the test coverage at the end of the period, or None if the workloads could not be listed.
     """

@@ -38,10 +38,10 @@ from simian_army.results.record import RunRecord, read_record
 
 NOT_YET = "not yet"
 
-EMPTY = "This ledger is empty. If your agent runs in a cluster and has its own ledger, run this command in its pod."
+EMPTY = "This ledger is empty. If the agent runs in a cluster with its own ledger, run this command in the agent's pod."
 
 NAMED = 10
-"""The maximum number of workloads to name when listing those for which every fault was denied."""
+"""The maximum number of items, such as untested workloads, to list by name in the report's summary."""
 
 AT_ONCE = 100
 """The number of faults whose events are loaded into memory at a time."""
@@ -239,7 +239,7 @@ def _advice(workloads: Sequence[Workload], open_remedies: Sequence[Cause]) -> It
         yield Advice("See what happened", simian("report {}", run))
         yield Advice("Then record the cause", simian("analyse {}", run))
     if open_remedies:
-        yield Advice("When a remedy is done, close it with its run ID and number", simian("analyse RUN --done NUMBER"))
+        yield Advice("Once a remedy has been implemented, mark it as done", simian("analyse RUN --done NUMBER"))
 
 
 def _evidence(ledger: SqlLedger, since: datetime) -> LedgerRows:

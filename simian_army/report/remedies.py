@@ -20,7 +20,7 @@ from simian_army.results.record import ROLLOUT
 DONE = "remedy-done"
 """The rule name and key prefix of the FOUND event that closes a remedy.
 
-An ANALYSED event is not used, because it would also unblock the groups that the run stopped.
+An ANALYSED event is not used, because it would also unblock the workloads that were blocked when the run failed.
 """
 
 CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]

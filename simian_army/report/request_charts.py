@@ -30,7 +30,7 @@ def failure_chart(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: A
         for at, count in counts.items()
         if (height := 0.92 * HEIGHT * count / most)
     }
-    label = f"{probe.name} over time: {failed.total()} of {sent.total()} failed, including the baseline"
+    label = f"{probe.name} over time: {failed.total()} of {sent.total()} requests failed (baseline period included)"
     chart = drawing(label, *marked(faults, axis), *bars.values(), *pod_lines(faults, axis))
     return Plot(chart, f"{most} requests/s", "0")
 

@@ -304,8 +304,8 @@ def _fixes(record: RunRecord) -> Iterator[Advice]:
 
 
 def _not_injected(record: RunRecord) -> Iterator[tuple[str, str]]:
-    """Yield the selected targets that got no fault, each with the reason."""
-    yield from ((name, "dry run: a fault would be injected; nothing changed") for name in record.would_be_injected)
+    """Yield the name of each target that was selected but then skipped, and the reason."""
+    yield from ((name, "dry run: a fault would be injected; nothing was changed") for name in record.would_be_injected)
     yield from ((name, f"waiting for approval: {command}") for name, command in record.pending.values())
     yield from ((name, f"denied by {reason}") for name, reason in denials(record).items())
 
@@ -341,7 +341,7 @@ def _judgement(events: Iterable[AuditEvent]) -> Judgement | None:
 def _judge_check(judgement: Judgement | None) -> Iterator[CheckResult]:
     if judgement:
         yield CheckResult(
-            "affected members compared with others", STATUS_OF_VERDICT[judgement.verdict], judgement.reason
+            "affected vs. unaffected pods or instances", STATUS_OF_VERDICT[judgement.verdict], judgement.reason
         )
 
 
@@ -367,17 +367,17 @@ def _advice(
     """Yield the suggested next steps, most urgent first. A run that passed usually has none."""
     phases = {event.phase for event in events}
     if Phase.STUCK in phases and not phases & {Phase.REVERTED, Phase.CLOSED}:
-        yield Advice("A fault has not been reverted. Check what remains and how to fix it", simian("status"))
+        yield Advice("A fault has not been reverted. See which changes remain and how to undo them", simian("status"))
     if causes:
         yield from (Advice(remedy_text(cause)) for cause in causes if not cause.done)
         return
     broken = [probe.name for probe in probes if is_still_broken(probe)]
-    yield from (Advice(f"Check now whether {name} has recovered") for name in broken)
+    yield from (Advice(f"Check whether {name} has since recovered") for name in broken)
     bad = dict.fromkeys(OutcomeData.of(event).group for event in events if is_bad_outcome(event))
     if bad or result.word == "failed":
         yield from (step for group in bad for step in to_look_at(group))
         if result.state == INJECTED:
-            yield Advice("See which guards allowed the fault, and configure one to deny it", simian("why TARGET"))
+            yield Advice("Review the guards, and configure one to deny this fault", simian("why TARGET"))
             return
         is_doubtful = broken and Phase.INTENDED in phases
         doubt = ". The fault may not be the cause, because the errors continued after it ended" if is_doubtful else ""

@@ -53,7 +53,7 @@ LEGEND = {
 """The legend text for each CSS class of chart shapes."""
 
 SHOWN = 3
-"""The maximum number of faults named next to a run's chart, and of metrics drawn. Tables list all of them."""
+"""A run's charts name at most this many faults and plot at most this many metrics. The tables list all of them."""
 
 
 class Line(Value):

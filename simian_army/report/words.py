@@ -32,11 +32,11 @@ from simian_army.results.model import was_stopped
 from simian_army.results.record import RAN_ITS_COURSE
 from simian_army.safety.identity import PLACES
 
-HASH_HINT = "Store this hash elsewhere to prove later that these rows have not been modified."
+HASH_HINT = "Store this hash outside the ledger, so that you can later prove that these rows were not modified."
 
 TESTED = "Tested workloads and revisions"
 
-DENIED = "Targets that got no fault"
+DENIED = "Skipped targets"
 
 OPEN_REMEDIES, CAME_BACK = "Open remedies", "Recurring problems"
 
@@ -150,9 +150,9 @@ def when_bad(probe: MeasuredProbe, faults: Sequence[InjectedFault]) -> str:
         return ""
     last = samples_of(probe)[-1]
     undone = max((fault.ended.timestamp() for fault in faults if fault.ended), default=last.at)
-    passed = f", {last.at - undone:.0f} s after the fault" if last.at - undone >= 1 else ""
-    now = {True: "had stopped", False: "was still ongoing", None: "there was no response"}[last.fine]
-    return f"The problem began {began} the fault, and {now} when measurement ended{passed}."
+    passed = f", {last.at - undone:.0f} s after the fault ended" if last.at - undone >= 1 else ""
+    now = {True: "had stopped", False: "was still ongoing", None: "its status was unknown"}[last.fine]
+    return f"The problem began {began} the fault, and {now} at the last sample{passed}."
 
 
 def period_text(started: datetime | None, ended: datetime | None) -> str:
@@ -209,12 +209,12 @@ def _moments(fault: InjectedFault) -> Iterator[tuple[datetime, str]]:
     yield from fault.steps
     yield from ((event.at, f"pod {event.pod}: {event.change.replace('-', ' ')}") for event in fault.pods)
     if fault.judged and fault.outcome == BAD and fault.recovery_seconds is None:
-        yield fault.judged, f"{fault.target} had not recovered by then"
+        yield fault.judged, f"{fault.target} still had not recovered"
     if fault.ended:
         yield fault.ended, f"{fault.kind} on {fault.target}: {end_text(fault)}"
         if fault.recovery_seconds and fault.end == Phase.REVERTED:
             recovered = fault.ended + timedelta(seconds=fault.recovery_seconds)
-            yield recovered, f"{fault.target} recovered, {fault.recovery_seconds:g} s after the fault"
+            yield recovered, f"{fault.target} recovered {fault.recovery_seconds:g} s after the fault ended"
 
 
 Child: TypeAlias = "Element | str | None"

@@ -22,7 +22,7 @@ from simian_army.results.resilience import PastTest, WorkloadTests
 State: TypeAlias = Literal["failed", "passed", "outdated", "inconclusive", "denied", "never run"]
 
 STATES: Sequence[State] = ("failed", "passed", "outdated", "inconclusive", "denied", "never run")
-"""The states of a coverage cell, in order of precedence: a workload's overall state is the first that any cell has."""
+"""The states of a coverage cell, highest priority first. A workload takes the highest-priority state of its cells."""
 
 TESTED: Sequence[State] = ("failed", "passed")
 
@@ -35,7 +35,7 @@ MAX_AGE = timedelta(days=30)
 """The age at which a result becomes outdated."""
 
 ROLLOUT_FAULTS = frozenset({"rollout-restart"})
-"""Faults that create a revision, so the revision recorded before them is never the current one."""
+"""Faults that themselves create a new revision. For these, a changed revision does not make the result outdated."""
 
 _LONGEST_NUMBER = 6  # digits of a revision number; a pod-template-hash, which may be all digits too, is longer
 

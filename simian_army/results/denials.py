@@ -46,7 +46,7 @@ def refusals(summary: SummaryData) -> Sequence[Refusal]:
 
 
 def denials(run: RunRecord) -> Mapping[str, str]:
-    """Return why each selected target got no fault, by target name."""
+    """Map the name of each target that was selected but then skipped to the reason."""
     reasons: dict[str, list[str]] = {}
     for name, guard, reason, _ in refusals(run.summary):
         reasons.setdefault(name, []).append(f"{guard}: {reason}")
@@ -56,7 +56,7 @@ def denials(run: RunRecord) -> Mapping[str, str]:
 
 
 def denials_text(run: RunRecord) -> str:
-    """Describe the selected targets that got no fault, grouped by reason. Empty if every target got its fault."""
+    """Describe the targets that were selected but then skipped, grouped by reason. Empty if there are none."""
     reasons = _reasons_text(run)
     return reasons and f"no fault was injected into {reasons}"
 
@@ -99,13 +99,13 @@ def was_refused(run: RunRecord) -> bool:
 def nothing_selected_text(run: RunRecord) -> str:
     """Explain why no target was selected."""
     if _selects_none(run):
-        return f"the monkey's mode selects 0 of {run.summary.eligible} eligible targets"
+        return f"the monkey's `mode` setting selects 0 of {run.summary.eligible} eligible targets"
     reasons = [f"{row.count} not eligible, {row.guard}: {row.reason}" for row in not_eligible(run)]
     reason, announced = join_first(reasons, NAMED, "; "), run.fired.announced
     if announced:
         return (
-            f"only {join_first(announced, NAMED)} was announced, and it is not eligible now: "
-            f"{reason or 'it no longer exists'}"
+            f"none of the targets announced for this run ({join_first(announced, NAMED)}) is still eligible: "
+            f"{reason or 'not found'}"
         )
     return reason or "no target was found"
 

@@ -104,7 +104,7 @@ def _gaps(fault: FaultRecord) -> Problems:
     if fault.end and not fault.outcome:
         yield "unknown", "recovery has not been confirmed yet"
     if not fault.outcome:
-        planned = f"; it is scheduled for {fault.deadline:%H:%M:%S} UTC" if fault.is_held else ""
+        planned = f" (scheduled for {fault.deadline:%H:%M:%S} UTC)" if fault.is_held else ""
         yield "unknown", f"the end of the fault has not been recorded yet{planned}"
     if fault.effect is None:
         yield "unknown", "the fault's effect was not observed"

@@ -19,7 +19,7 @@ DONE, STOPPED, BROKEN = "done", "interrupted", "broken"
 """The states of a step or game day that went as expected, was stopped, or broke the steady state."""
 
 SKIPPED, HALTED = "skipped", "halted"
-"""The states of a step that was skipped, or that a halt ended or denied. It proves nothing, but the day continues."""
+"""The states of a step that was skipped or stopped by a halt. The step does not count, but the game day continues."""
 
 PARTLY_DONE, ONLY_DRY, UNANSWERED, CUT_SHORT = "partly done", "dry run", "unanswered", "cut short"
 """The states that describe how a game day ended.
@@ -49,7 +49,7 @@ WORDS: Mapping[str, Word] = {
     "given up": "inconclusive",
     "": "inconclusive",
 }
-"""The result for each stored state of a step or a day. The reason is stored alongside the state."""
+"""Maps the stored state of a step or game day to the result that is shown to the user."""
 
 
 _WANTED = {REFUSED: "expected to be denied", ANY: "expected to be injected or denied"}
@@ -74,14 +74,14 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def _why_no_proof(run: RunRecord) -> str:
-    """Return why a run does not show that the guards deny its fault, or an empty string if it does.
+    """Check that a run counts as denied by the guards. Return an empty string if so, or else the reason why not.
 
     The run must have injected nothing because guards denied its fault. A denial due only to a halt does not count.
     """
     if not was_refused(run):
         return "no guard denied it"
     only_halted = was_halted(run) and all(guard == "halt" for _, guard, _, _ in refusals(run.summary))
-    return "a halt denies every fault" if only_halted else ""
+    return "it was blocked only because all fault injection was halted" if only_halted else ""
 
 
 def was_halted(run: RunRecord) -> bool:

@@ -23,7 +23,7 @@ STAGES: Sequence[Stage] = ("before", "during", "after")
 SteadyStateResult: TypeAlias = Literal["held", "broken", "inconclusive"]
 
 JUDGE = "judge"
-"""The probe name under which a run records the judge's comparison of affected and unaffected members."""
+"""The probe name used to record the metric comparison between affected and unaffected pods or instances."""
 
 WORST: Sequence[SteadyStateResult] = ("broken", "inconclusive", "held")
 """Steady-state results, worst first. A run has several if it injected faults at different times."""

@@ -41,7 +41,7 @@ HTTP probes also use their high request rate for this long after an injection an
 """
 
 THROTTLED = 60.0
-"""The maximum extra seconds of measuring while a probe gets 429 responses. Most rate limits reset within a minute."""
+"""Measurement is extended by up to this many seconds while a probe gets HTTP 429. Most rate limits reset by then."""
 
 SAVE_EVERY = 10.0
 """Seconds between writes of samples to the ledger. A killed process loses the samples since the last write."""
@@ -148,7 +148,7 @@ class SteadyStateRecord(Struct):
             if answer and answer.sample.fine:
                 self._add("before", answer)
             elif answer:  # the request load itself would break the steady state, even without a fault
-                stream.slowed = f"the request rate was lowered, because the baseline failed: {answer.detail}"
+                stream.slowed = f"the request rate was lowered because of failures before the fault: {answer.detail}"
         if any(stream.slowed for stream in streams):
             clock.wait(threading.Event(), EVERY)  # let the server work off its backlog
         return NO_REASON
@@ -295,9 +295,9 @@ class SteadyStateRecord(Struct):
         is_good = deciding and all(probe.result == "held" for probe in found.values())
         reason = "all checks passed" if is_good else tolerated
         if any(stream.totals().failed for stream in self.streams.values()) and is_good:
-            reason = "only isolated requests failed"
+            reason = "there were only isolated request failures"
         if late := [name for name in found if self.probes[name].was_late]:
-            reason = f"{tolerated}; these probes failed only within the allowed recovery time: {', '.join(late)}"
+            reason = f"{tolerated}; these probes failed, but recovered within the allowed time: {', '.join(late)}"
         judge_reason = [found[JUDGE].reason] if judgement else []  # it may name a metric that got worse
         return Conclusion("held", "; ".join([reason, *judge_reason]), tuple(found.values()), judgement)
 

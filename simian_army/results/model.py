@@ -13,7 +13,7 @@ EXIT_CODES: Mapping[Word, int] = {"failed": 1, "inconclusive": 4, "not tested": 
 """The exit code for each result, worst first. A dry run that would inject a fault exits with 0."""
 
 INJECTED, REFUSED, ANY = "injected", "refused", "any"
-"""The expectations of a game day step: a fault that the target recovers from, a denial by guards, or either."""
+"""The outcomes that a game day step can expect: the target recovers from the fault, guards deny it, or either one."""
 
 STUCK = "stuck"
 """The ``Result.state`` used when a fault could not be reverted."""

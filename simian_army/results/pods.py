@@ -17,9 +17,9 @@ _EXCUSES: Mapping[Excuse, str] = {
     Excuse.UNSTABLE: "the pod was not stable before the fault",
     Excuse.BATCH: "Jobs retry failed pods",
     Excuse.NO_ERROR: "the container did not fail",
-    Excuse.NOT_OPTED_IN: "the caller has not opted in",
-    Excuse.OTHER_FAULT: "another fault affected the caller",
-    Excuse.SINGLE_POD: "only one of the caller's pods crashed",
+    Excuse.NOT_OPTED_IN: "the calling workload has not opted in",
+    Excuse.OTHER_FAULT: "another fault affected the calling workload",
+    Excuse.SINGLE_POD: "only one pod of the calling workload crashed",
 }
 
 
@@ -52,7 +52,7 @@ def _notes(reports: Sequence[PodReport]) -> Iterator[str]:
         yield f"still terminating: {_list(f'{event.pod} after {event.seconds or 0:.0f} s' for event in waiting)}"
     for excuse, text in _EXCUSES.items():
         if crashes := [event for event in events if event.excuse is excuse]:
-            yield f"restarts that do not count, because {text}: {_list(map(_crash, crashes))}"
+            yield f"restarts ignored because {text}: {_list(map(_crash, crashes))}"
     if gaps := [gap for report in reports for gap in report.gaps]:
         yield f"not measured: {_list(gaps)}"
 
@@ -64,7 +64,7 @@ def _crash(event: PodEvent) -> str:
 
 def _end(event: PodEvent) -> str:
     is_forced = event.exit_code == KILLED and event.reason != "OOMKilled"
-    how = f"container {event.container} was killed, exit code {KILLED}" if is_forced else _exit(event)
+    how = f"container {event.container} was killed with exit code {KILLED}" if is_forced else _exit(event)
     return f"{event.pod} after {event.seconds or 0:g} s ({how})"
 
 

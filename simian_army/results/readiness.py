@@ -25,7 +25,7 @@ Answer: TypeAlias = Literal["ready", "not ready", "unknown"]
 EXIT_CODES: Mapping[Answer, int] = {"ready": 0, "not ready": 3, "unknown": 4}
 
 SEARCHED = 100_000
-"""The number of recent events searched for faults on a name that matches no opted-in workload."""
+"""If a name matches no opted-in workload, this many recent ledger events are searched for faults on that workload."""
 
 NOT_CHECKED = ("whether the workload is healthy now", "faults that start after this check")
 
@@ -142,9 +142,7 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is not ready: {waits[0].reason.rstrip('.')}{more}."
         return Readiness(name, "not ready", reason, waits, checked, known=True)
     if not ledger.is_in_use():
-        why = (
-            f"no agent has used the ledger {label}, and it contains no faults. Use the same ledger as the fleet's agent"
-        )
+        why = f"no agent has used the ledger {label}, and it contains no faults. Use the same ledger as your agent"
         return replace(unknown(name, why), known=False)
     if records.error:
         return replace(unknown(name, f"the watchdog's records cannot be read: {records.error}"), checked=checked)
@@ -154,12 +152,12 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is ready: it has no active fault and no failed run that is waiting for analysis."
         return Readiness(name, "ready", reason, checked=checked, known=True)
     meant = _miswritten(name, (group for wait in all_waits for group in wait.groups))
-    why = f"the ledger has no record of an opt-in or a recent fault for this name{_hint(name, opted_in)}"
+    why = f"the ledger has no opted-in or recently tested workload with this name{_hint(name, opted_in)}"
     if allow_new and not meant:
         reason = f"{name} counts as ready only because of --allow-new (or ?allow_new=true over HTTP): {why}"
         return Readiness(name, "ready", reason, checked=checked, known=False)
     how = "If the workload is new or is not tested with faults, pass --allow-new (or ?allow_new=true over HTTP)"
-    why = f"this name is not in the ledger; did you mean {meant}, which is not ready?" if meant else f"{why} {how}"
+    why = f"this name is not in the ledger; did you mean {meant} (currently not ready)?" if meant else f"{why} {how}"
     return replace(unknown(name, why), checked=checked, known=False)
 
 

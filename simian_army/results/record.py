@@ -33,10 +33,10 @@ from simian_army.results.measurements import WORST, Conclusion, conclusion_of
 from simian_army.results.requests import RequestTotals
 
 ROLLOUT = "rollout"
-"""The rule name of the finding that starts monitoring a steady state after a rollout. Its key is ``rollout/RUN``."""
+"""The rule name of the finding that is recorded when post-rollout monitoring starts. Its key is ``rollout/RUN``."""
 
 ROLLBACK_CHECK = "rollback-check"
-"""The rule name of the finding that the steady state recovered after a rollback."""
+"""The rule name of the finding that is recorded when the steady state recovers after a rollback."""
 
 FAULT_PHASES = frozenset({Phase.INTENDED, *ENDS}) - {Phase.DENIED}
 """The phases that start or end a fault."""
@@ -348,7 +348,7 @@ def _add(fault: FaultRecord, event: AuditEvent) -> None:
 def held_text(fault: FaultRecord) -> str:
     """Describe the duration of a fault that ended as planned."""
     length = span(timedelta(seconds=fault.seconds))
-    return f"{RAN_ITS_COURSE} in {length}" if fault.ran_its_course else f"held for {length}, then reverted"
+    return f"{RAN_ITS_COURSE} in {length}" if fault.ran_its_course else f"active for {length}, then reverted"
 
 
 def reverted_by(person: str, reason: str) -> str:
@@ -358,7 +358,7 @@ def reverted_by(person: str, reason: str) -> str:
 
 def reverted_by_watchdog(proof: str) -> Reason:
     """Return the end reason for a fault that the watchdog reverted."""
-    return Reason(Code.BY_WATCHDOG, f"the watchdog reverted it: {proof}")
+    return Reason(Code.BY_WATCHDOG, f"the watchdog reverted the fault: {proof}")
 
 
 def broken_steady_state(detail: str) -> Reason:

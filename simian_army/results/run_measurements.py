@@ -40,10 +40,8 @@ from simian_army.results.measurements import (
 from simian_army.results.measuring import SteadyStateRecord, unknown_steady_state
 from simian_army.results.request_stream import RequestSource
 
-UNCOMPARED = Reason(
-    Code.TAKEN_OVER, "the process that was comparing the groups exited, and no other process continued the comparison"
-)
-"""The reason for ending an active fault when another process takes over a run whose monkey has a judge."""
+UNCOMPARED = Reason(Code.TAKEN_OVER, "the process exited during the metric comparison, and no other process resumed it")
+"""The reason given for ending a fault after a takeover: the new process cannot resume the run's metric comparison."""
 
 
 class MeasuredRun(Struct):
@@ -329,7 +327,7 @@ def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Con
     }
     reason = "the process that was taking measurements exited, and another process took over"
     if not conclusion.probes and any(item.probe == JUDGE for item in earlier):  # the monkey has only a judge
-        reason = "another process started comparing the groups, but exited before it had a result"
+        reason = "another process started the metric comparison, but exited before finishing it"
     lost = {item.probe for item in earlier} - {probe.probe for probe in conclusion.probes}
     unfinished = [
         ProbeConclusion(name, "broken", bad[name]) if name in bad else ProbeConclusion(name, "inconclusive", reason)

@@ -9,7 +9,10 @@ from simian_army.core.values import Value
 from simian_army.results.record import FaultRecord, RunRecord
 
 BEGINNING = timedelta(minutes=5)
-"""The time allowed between a run's start and its next event, for checking targets and measuring the steady state."""
+"""How long a new run is shown as running even though it has not injected a fault.
+
+This allows time to check the targets and measure the steady state.
+"""
 
 HELD = "held"
 """The label shown while a run waits for an active fault to reach its deadline."""

@@ -126,7 +126,9 @@ def _success(run: RunRecord) -> str:
         measured += "".join(f" ({probe.reason})" for probe in run.steady_state.probes if probe.probe == JUDGE)
     basis = ", and ".join(filter(None, (recovered, measured)))
     is_counted_elsewhere = run.is_part and not run.requests
-    evidence = "requests are counted for the whole game day" if is_counted_elsewhere else evidence_text(run.requests)
+    evidence = (
+        "requests are counted only for the game day as a whole" if is_counted_elsewhere else evidence_text(run.requests)
+    )
     return " ".join(sentence(part) for part in (reverted, "; ".join(filter(None, (basis, evidence)))) if part)
 
 

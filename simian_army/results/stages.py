@@ -40,19 +40,25 @@ class RunOutcome(NamedTuple):
 
 
 class StagePosition(Value):
-    """A monkey's stage (from 0), its count of consecutive passes at that stage, and why the stage last changed."""
+    """A monkey's progress through its stages.
+
+    ``stage`` is zero-based, ``clean_runs`` counts consecutive passes at that stage, and ``why`` explains the last move.
+    """
 
     stage: int
     clean_runs: int
     why: str
 
 
-UNCHANGED = StagePosition(0, 0, "no run has changed the stage yet")
+UNCHANGED = StagePosition(0, 0, "still at the initial stage")
 """The stage before the first run."""
 
 
 class Stages(Value):
-    """The target limit of each stage, smallest first, and the number of consecutive passes needed to advance."""
+    """The settings for gradually increasing the number of targets that a monkey selects.
+
+    ``steps`` holds each stage's target limit, smallest first. Advancing takes ``widen_after`` consecutive passes.
+    """
 
     steps: tuple[Amount, ...]
     widen_after: int
@@ -106,7 +112,7 @@ def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Ex
     wider = (
         "this is the last stage"
         if is_last
-        else f"the next stage needs {stages.widen_after} consecutive passes ({position.clean_runs} so far)"
+        else f"the next stage requires {stages.widen_after} consecutive passes ({position.clean_runs} so far)"
     )
     why = f"{amount} is allowed ({position.why}); {wider}"
     return Exposure(amount.at_most(eligible), position.stage + 1, stage_count, why)
@@ -183,7 +189,7 @@ class RowRange(Value):
 
 
 class DecidingRuns(Struct):
-    """Reads just enough of a monkey's runs to determine its stage: those with an outcome in the rows ``_rows``."""
+    """Reads just enough of a monkey's run history to determine its stage. ``_rows`` tracks the ledger rows read."""
 
     ledger: Ledger
     entry: str

@@ -24,14 +24,14 @@ REASONS: dict[State, str] = {
     "held": "{fault} (run {run}) is active until {time}",
     "stuck": "{fault} (run {run}) could not be reverted",
     "recorded": "{fault} (run {run}) is active until {time} according to the watchdog, but is not in the ledger",
-    "recovering": "it has not yet recovered from {fault} (run {run}); the deadline is {time}",
+    "recovering": "the workload has not yet recovered from {fault} (run {run}); the deadline is {time}",
     "unchecked": "recovery from {fault} (run {run}) was not observed by {time}, which counts as a failure",
-    "failed": "run {run} is waiting for analysis, because {fault} failed at {time}: {detail}",
+    "failed": "run {run} is waiting for analysis, because the test with {fault} failed at {time}: {detail}",
 }
 
 ANALYSE = "To unblock releases (including one that fixes the problem), record the cause and remedy", "analyse {}"
 NEXT_STEPS: dict[State, tuple[str, str]] = {
-    "held": ("Wait until the fault ends, or end the test now", "revert {}"),
+    "held": ("Wait until the fault ends, or revert it now", "revert {}"),
     "stuck": (
         "If the fault cannot be reverted, restore the target manually, then run",
         "revert {} --force --reason TEXT",
@@ -48,7 +48,7 @@ NEXT_STEPS: dict[State, tuple[str, str]] = {
 
 
 class ReleaseWait(Value):
-    """One reason to block a release of the workloads in ``groups``: a fault of this ``kind`` on ``target``.
+    """A fault that blocks releases of the workloads in ``groups``.
 
     ``time`` is the fault's deadline, the end of its recovery period, or the time at which it failed.
     """
@@ -63,7 +63,7 @@ class ReleaseWait(Value):
 
     @property
     def reason(self) -> str:
-        """The reason why the release must wait, as a sentence that refers to the workload as ``it``."""
+        """The reason why the release must wait, as a clause that does not name the workload."""
         fault, time = f"{self.kind or 'a fault'} on {self.target}", f"{self.time:%Y-%m-%d %H:%M:%S} UTC"
         return REASONS[self.state].format(fault=fault, run=self.run, time=time, detail=self.detail)
 

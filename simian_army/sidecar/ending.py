@@ -103,5 +103,5 @@ def why_over(spec: SidecarSpec, now: datetime, lasted: float, silent: float) -> 
     if lasted >= spec.seconds:
         return f"the fault reached its maximum duration of {spec.seconds:g} s"
     if silent >= spec.silence:
-        return f"the agent has not confirmed the fault for {spec.silence:g} s"
+        return f"the agent has sent no heartbeat for {spec.silence:g} s"
     return ""

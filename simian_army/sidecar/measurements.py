@@ -82,7 +82,7 @@ class Measurements:
         if before and before.failed < before.requests:
             self.before = before
         elif self._requests.must_answer:
-            raise OSError(f"the Service does not respond: {timer.problem}")
+            raise OSError(f"the Service is not responding: {timer.problem}")
 
     @property
     def during(self) -> Measurement | None:

@@ -61,12 +61,12 @@ def send_request(request: ServiceRequest, seconds: float) -> bool | None:
     finally:
         connection.close()
     if response.status >= 500:
-        raise OSError(f"the response has status {response.status}")
+        raise OSError(f"the server returned HTTP {response.status}")
     return None if request.tls else getattr(response, "is_proxied", False)
 
 
 class _Response(HTTPResponse):
-    """An HTTP response that detects what http.client hides: truncated headers, and the interim ``PROXIED`` response."""
+    """Detects truncated headers and the interim ``PROXIED`` response, both of which http.client silently ignores."""
 
     is_proxied = False
 

@@ -23,7 +23,7 @@ SPEC_VARIABLE = "SIMIAN_SIDECAR"
 """The environment variable that holds the spec as JSON."""
 
 ANNOTATIONS_FILE = "/etc/simian-sidecar/annotations"
-"""The file with the annotations of the pod, as the downward API writes them."""
+"""The file in which the downward API exposes the pod's annotations."""
 
 FOLDER = "/run/simian-sidecar"
 """An emptyDir in which the sidecar saves its progress, so that it survives a container restart."""
@@ -32,7 +32,7 @@ READY = f"{FOLDER}/ready"
 """A file that exists while the pod can accept connections, both during and after the fault."""
 
 READY_PROBE = ("python", "-I", "-S", "-c", f"import os, sys; sys.exit(not os.path.exists('{READY}'))")
-"""The command of the readiness probe. The image has no shell."""
+"""The readiness probe command. It uses Python because the image has no shell."""
 
 CONFIRMED = "simian-army/confirmed"
 """The annotation that the agent updates periodically to confirm that the fault may continue.
@@ -43,7 +43,7 @@ Its value is a timestamp, which is never compared with a clock: only the change 
 ENDING = "simian-army/ending"
 """The annotation that ends the fault.
 
-The agent sets it to the current time once the Service's field is restored, or another writer has changed that field.
+The agent sets it to the current time after it restores the Service, or after another writer overwrites its change.
 Clients of an external host may keep connecting until their cached DNS records expire.
 """
 
@@ -136,7 +136,7 @@ def read_spec() -> SidecarSpec:
 
 
 class Measurement(Value):
-    """The numbers of sent and failed requests, and the p50 and p99 response times (ms) of the successful ones.
+    """Request counts and response times. The percentiles are in milliseconds, and cover only successful requests.
 
     ``proxied`` is how many successful requests went through a proxy pod, or None if that is unknown.
     """
@@ -173,7 +173,7 @@ class SidecarStatus(Value):
 
 
 FIRST_PORT = 28474
-"""The first of the ports on which the forwarder listens for toxiproxy."""
+"""The start of the port range on which the forwarder accepts connections from toxiproxy."""
 
 
 def forwarded_ports(ports: Sequence[ProxiedPort], first_port: int = FIRST_PORT) -> tuple[ProxiedPort, ...]:

@@ -27,7 +27,7 @@ from typing import TypedDict
 TICK = 0.25  # seconds
 
 LINGER = 1.5
-"""Seconds to keep running after SIGTERM. The log disappears with the pod, so its last lines must be read first."""
+"""Seconds to keep running after SIGTERM. This gives the agent time to read the log before the pod is removed."""
 
 FORWARD, REFUSE, HANG = "forward", "refuse", "hang"
 REFUSED, RESET, TIMEOUT, NOT_HTTP = "connection refused", "connection closed", "no response", "not an HTTP response"
@@ -47,7 +47,7 @@ class Route(TypedDict):
 
 
 class Spec(TypedDict):
-    """The requests to send. ``request`` is the head of an HTTP request.
+    """The requests to send. ``request`` holds the HTTP request line and headers.
 
     If ``request`` is empty, the sidecar only opens connections.
     """

@@ -89,7 +89,7 @@ class Sidecar:
                 self._clock.wait(threading.Event(), STEP)
         except Exception as error:
             # An unexpected error must end the fault, so save the reason before the container restarts.
-            why = self._progress.over or f"the sidecar has failed: {error!r}"
+            why = self._progress.over or f"the sidecar failed: {error!r}"
             self._save_progress(replace(self._progress, over=why))  # the next process removes the toxics
             raise
         finally:
@@ -117,7 +117,7 @@ class Sidecar:
     def _end_if_over(self) -> None:
         why = self._ending.check(unused=self._total == 0)
         if self._deleted_at is not None:
-            why = why or "the pod is deleted"
+            why = why or "the pod is being deleted"
         # an external host's clients keep connecting until their cached DNS records expire
         is_bypassed = self._spec.outside is None and (self._ending.by_agent or self._deleted_at is not None)
         if is_bypassed == self._is_bypassed and (self._progress.over or not why):

@@ -60,7 +60,7 @@ class ToxiproxyApi:
             answer = response.read()
         except TimeoutError as error:
             self.close()
-            raise TimeoutError(f"toxiproxy hangs: {method} {path} got no response within {_TIMEOUT:g} s") from error
+            raise TimeoutError(f"toxiproxy is unresponsive: {method} {path} timed out after {_TIMEOUT:g} s") from error
         except (OSError, HTTPException) as error:
             self.close()
             raise OSError(f"the request to toxiproxy failed: {error}") from error

@@ -92,7 +92,7 @@ class Upstreams:
         """Connect to an upstream, such as ``10.96.3.4:80``.
 
         Raises:
-            OSError: it cannot be reached; the message says why.
+            OSError: the upstream cannot be reached.
         """
         address, _, port = upstream.rpartition(":")
         if self._host:
@@ -100,15 +100,15 @@ class Upstreams:
         try:
             return await _connect_to_service(address.strip("[]"), int(port))
         except OSError as error:
-            raise OSError(f"{upstream} cannot be reached from here: {error}") from error
+            raise OSError(f"{upstream} cannot be reached from the proxy pod: {error}") from error
 
     async def check(self, upstreams: Iterable[str]) -> None:
         """Connect to each upstream once.
 
-        Clients find an external host's proxy pods through a cluster DNS name, so such a name is resolved first.
+        Clients find an external host's proxy pods through cluster DNS, so for such a host, check cluster DNS first.
 
         Raises:
-            OSError: an upstream is unreachable, or the name does not resolve.
+            OSError: an upstream is unreachable, or the cluster DNS lookup failed.
         """
         if self._host:
             domain = self._host.cluster_domain

@@ -94,12 +94,12 @@ def conformance(
     wrong = [name for name, reason in without.items() if name not in names or not reason]
     if wrong:
         raise ValueError(
-            f"invalid entries in `without`: {', '.join(wrong)}. Each entry needs a reason and "
-            f"the name of a check that applies to this fault (available: {', '.join(names)})"
+            f"invalid entries in `without`: {', '.join(wrong)}. Each entry must map the name of a check "
+            f"to a reason for skipping it (checks for this fault: {', '.join(names)})"
         )
     asked = tuple(name for name in names if name not in without)
     attributes = {
-        "__doc__": f"The conformance checks of {make.__name__}.",
+        "__doc__": f"Conformance checks for {make.__name__}.",
         "fault": make,
         "opens": staticmethod(world),
         "ways": ways or (FaultCase(),),

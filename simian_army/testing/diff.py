@@ -106,7 +106,7 @@ def json_error(name: str, value: object) -> str:
     """Return an error message unless ``value`` is a JSON object that survives a round trip unchanged."""
     if _reads_back(value):
         return ""
-    return f"{name} {value!r} does not survive a JSON round trip: make it {_JSON_TYPES}"
+    return f"{name} {value!r} does not survive a JSON round trip; it must be {_JSON_TYPES}"
 
 
 def _reads_back(value: object) -> bool:

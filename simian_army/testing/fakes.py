@@ -107,7 +107,7 @@ class OnePort:
 
     def listed(self, kind: str, labels: str = "", fields: Sequence[tuple[str, str]] = ()) -> dict[str, Obj]:
         """Raise AssertionError, because this fake does not support listing."""
-        raise AssertionError(f"OnePort has one object and cannot list {kind} {labels} {fields}")
+        raise AssertionError(f"OnePort does not support listing (kind={kind}, labels={labels}, fields={fields})")
 
     def mark(self, obj: Json, mark: Mark) -> list[Json]:
         """Return the JSON patch operations that add a fault's mark to the object."""

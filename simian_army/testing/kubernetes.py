@@ -232,7 +232,7 @@ class KubernetesWorld:
         target_kind = KINDS[target.kind]
         resource = self._server.cluster.kinds.of(target_kind.api_version, target_kind.name)
         if resource is None:
-            raise AssertionError(f"the embedded cluster has no {target.kind}")
+            raise AssertionError(f"the embedded cluster does not support the kind {target.kind}")
         return resource
 
     def _key(self, target: Target) -> Key:
@@ -241,7 +241,7 @@ class KubernetesWorld:
     def _key_of(self, obj: dict[str, Any]) -> Key:
         resource = self._server.cluster.kinds.of(obj["apiVersion"], obj["kind"])
         if resource is None:
-            raise AssertionError(f"the embedded cluster has no {obj['kind']}")
+            raise AssertionError(f"the embedded cluster does not support the kind {obj['kind']}")
         return Key(resource.id, space_of(obj), name_of(obj))
 
 
@@ -270,7 +270,11 @@ def _object_name(obj: dict[str, Any]) -> str:
 
 def _marked_name(obj: dict[str, Any]) -> str:
     """Return a marked object's name, with a hint if the mark was copied to it from a Deployment."""
-    copied = " (copied from its Deployment: remove it with simian_army.copies)" if obj["kind"] == "ReplicaSet" else ""
+    copied = (
+        " (copied from the Deployment; use the simian_army.copies module to remove the mark)"
+        if obj["kind"] == "ReplicaSet"
+        else ""
+    )
     return f"{_object_name(obj)}{copied}"
 
 

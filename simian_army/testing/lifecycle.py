@@ -48,7 +48,7 @@ def expect_unchanged(before: Json, after: Json, action: str) -> None:
         Nonconformity: they differ; the message begins with ``action``.
     """
     changed = changed_paths(before, after)
-    expect(not changed, f"{action} changes {', '.join(map(path_text, changed[:5]))}")
+    expect(not changed, f"{action} changed {', '.join(map(path_text, changed[:5]))}")
 
 
 def require_evidence(result: Evidence) -> Evidence:
@@ -57,7 +57,7 @@ def require_evidence(result: Evidence) -> Evidence:
     Raises:
         Nonconformity: the result is not an ``Evidence``.
     """
-    expect(isinstance(result, Evidence), f"observe or revert returned {result!r}, but both must return Evidence")
+    expect(isinstance(result, Evidence), f"observe() and revert() must return Evidence, got {result!r}")
     return result
 
 
@@ -105,7 +105,7 @@ class FaultHarness(RenamedValue):
         undo = kind.prepare(fault)
         expect(
             undo is not None or not kind.reversible,
-            "the fault is reversible, but prepare returns no undo data: return {} if the mark alone is enough",
+            "the fault is reversible, but prepare() returned None; return {} if the revert needs no undo data",
         )
         error = "" if undo is None else json_error("undo", undo)
         expect(not error, error)
@@ -165,7 +165,7 @@ class FaultHarness(RenamedValue):
             Nonconformity: the revert or the check fails; the message begins with ``when``.
         """
         result = self.revert(fault, mark)
-        expect(result.holds, f"{when}: the revert fails: {result.detail}")
+        expect(result.holds, f"{when}: the revert failed: {result.detail}")
         self.check_restored(mark, before, when)
 
     def check_restored(self, mark: Mark, before: Json, when: str) -> None:
@@ -175,8 +175,8 @@ class FaultHarness(RenamedValue):
             Nonconformity: the check fails; the message begins with ``when``.
         """
         errors = revert_errors(before, before, before, self.world.look())
-        expect(not errors, f"{when}: the revert reports success, but {'; '.join(errors[:5])}")
-        self.unmarked(mark, f"{when}: the revert reports success")
+        expect(not errors, f"{when}: the revert reported success, but {'; '.join(errors[:5])}")
+        self.unmarked(mark, f"{when}: the revert reported success")
 
     def runs(self) -> list[str]:
         """Return the run ID of every fault mark on the test platform."""
@@ -189,7 +189,7 @@ class FaultHarness(RenamedValue):
             Nonconformity: an object still has the mark; the message begins with ``when``.
         """
         marked = [name for name, run in self.world.marks() if run == mark.run]
-        expect(not marked, f"{when}, but its mark is still on {', '.join(marked)}")
+        expect(not marked, f"{when}, but the fault mark is still on {', '.join(marked)}")
 
     def clear(self) -> None:
         """Remove every target that this harness created."""

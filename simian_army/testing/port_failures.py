@@ -11,10 +11,13 @@ from simian_army.core.errors import PlatformError, SimianError, Unknown
 from simian_army.core.ports.toxiproxy import Removal
 
 MAX_CALLS = 500
-"""The number of calls through one ``CallWatcher`` beyond which a fault kind is assumed to be looping forever."""
+"""A fault kind that makes more calls than this through one ``CallWatcher`` is assumed to be in an infinite loop."""
 
 _VALUE_MODULES = ("builtins", "datetime", "collections", "simian_army.core.model", "simian_army.core.ports.kubernetes")
-"""Results with a type from these modules are plain values. Any other result is treated as a port, and watched too."""
+"""The modules that define plain data types.
+
+If a call returns any other type, the result is treated as a port (a platform client), and its calls are recorded too.
+"""
 
 _BATCH_CALLS = ("patch_all", "evict_all")
 
@@ -28,13 +31,13 @@ class TooManyCalls(BaseException):
 
 
 class Failure(StrEnum):
-    """The failure to simulate at the chosen call."""
+    """The failure to simulate at the chosen call. In messages, the value follows a phrase such as "call 2"."""
 
     NONE = "none"
-    PROCESS_DIES = "the process dies right after it"
-    ANSWER_LOST = "its response is lost"
-    UNREACHABLE = "the platform cannot be reached"
-    UNREACHABLE_FROM_NOW_ON = "the platform stops responding"
+    PROCESS_DIES = "was followed by a process crash"
+    ANSWER_LOST = "was sent but received no response"
+    UNREACHABLE = "failed to reach the platform"
+    UNREACHABLE_FROM_NOW_ON = "and all later calls failed to reach the platform"
 
 
 @dataclass
@@ -67,7 +70,7 @@ class CallWatcher:
         if not fails:
             return method(*args, **kwargs)
         if self.failure in (Failure.UNREACHABLE, Failure.UNREACHABLE_FROM_NOW_ON):
-            return _fail(name, args, PlatformError(f"{name}: cannot be reached, timed out"))
+            return _fail(name, args, PlatformError(f"{name}: connection timed out"))
         return self._fail_after(name, method, args, kwargs)
 
     def _fail_after(self, name: str, method: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:

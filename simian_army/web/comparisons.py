@@ -41,7 +41,7 @@ LISTED = 20
 """The maximum number of metrics in a response, worst first."""
 
 HOOKS: Mapping[str, Verdict] = {"confirm-traffic-increase": "pass", "confirm-promotion": "pass", "rollback": "fail"}
-"""Flagger's hooks, each with the verdict for which it returns 200."""
+"""Maps each Flagger webhook type to the verdict that makes our endpoint respond with HTTP 200."""
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/+-]{0,252}")
 _NAMESPACE = re.compile(r"[a-z0-9][a-z0-9-]{0,62}")
@@ -86,7 +86,7 @@ class AskedComparison(Struct):
             return ComparisonRequest(releases)
         if not _NAMESPACE.fullmatch(namespace):
             problem = f"{quoted(namespace)} is not a valid namespace" if namespace else "namespace is missing"
-            raise HTTPException(HTTPStatus.BAD_REQUEST, f"{problem}, and this comparison's queries use $namespace")
+            raise HTTPException(HTTPStatus.BAD_REQUEST, f"{problem}; this comparison's queries require a namespace")
         return ComparisonRequest(releases, namespace)
 
     async def compare(self, request: ComparisonRequest, within: str, analysis: Analysis | None) -> Compared:
@@ -201,12 +201,12 @@ class ComparisonRoutes(Struct):
 def _releases(new: str, old: str) -> Releases:
     for key, name in (("new", new), ("old", old)):
         if not _NAME.fullmatch(name):
-            problem = f"is {quoted(name)}" if name else "is missing"
-            raise HTTPException(HTTPStatus.BAD_REQUEST, f"{key} {problem}: use only letters, digits and ._:/+-")
+            problem = f"has the invalid value {quoted(name)}" if name else "is missing"
+            raise HTTPException(
+                HTTPStatus.BAD_REQUEST, f"parameter {key!r} {problem}: use only letters, digits and ._:/+-"
+            )
     if new == old:
-        raise HTTPException(
-            HTTPStatus.BAD_REQUEST, f"the parameters new and old are both {new}, but they must be different"
-        )
+        raise HTTPException(HTTPStatus.BAD_REQUEST, f"the parameters 'new' and 'old' must differ, but both are {new}")
     return new, old
 
 
@@ -217,7 +217,7 @@ def _seconds(text: str) -> float:
     except ValueError:
         seconds = 0.0
     if not seconds > 0:
-        raise HTTPException(HTTPStatus.BAD_REQUEST, f"timeout is {quoted(text)}: use a number of seconds, such as 5")
+        raise HTTPException(HTTPStatus.BAD_REQUEST, f"timeout must be a positive number of seconds, got {quoted(text)}")
     return seconds
 
 

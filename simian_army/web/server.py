@@ -28,10 +28,10 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from simian_army.core.values import Value
 
 MAX_CONNECTIONS = 128
-"""The connection limit. Beyond it, the client address with the most connections loses its oldest one."""
+"""The connection limit. If it is exceeded, the oldest connection of the client with the most connections is closed."""
 
 MAX_REQUEST = 16 << 10
-"""The maximum size in bytes of a request's headers, and of its body."""
+"""The request size limit in bytes. It applies separately to the headers and the body."""
 
 SEND_WITHIN = 6.0
 """The time limit in seconds for a client to send its headers. The same limit then applies to the body."""
@@ -66,7 +66,7 @@ def require_token(request: Request, token: str, *others: str) -> None:
     scheme, _, given = request.headers.get("Authorization", "").partition(" ")
     if token and not (has_secret(given.strip(), token, *others) and scheme.lower() == "bearer"):
         raise HTTPException(
-            HTTPStatus.UNAUTHORIZED, "the bearer token is missing or wrong", {"WWW-Authenticate": "Bearer"}
+            HTTPStatus.UNAUTHORIZED, "the bearer token is missing or invalid", {"WWW-Authenticate": "Bearer"}
         )
 
 
@@ -108,7 +108,7 @@ def serving(app: ASGIApp, address: tuple[str, int]) -> Iterator[str]:
     """Serve the application at an IP address and port, and yield its URL.
 
     Raises:
-        OSError: the port is in use, or this machine does not have the address.
+        OSError: the port is in use, or the address is not assigned to this machine.
     """
     family = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
     with socket.create_server(address, family=family) as listening:
@@ -214,7 +214,9 @@ class _Connection(H11Protocol):
         """Close the connection to make room for another. If a request is waiting, respond to it first."""
         if self.cycle and not self.cycle.response_started:
             self.cycle.disconnected = True
-            self.reject(HTTPStatus.TOO_MANY_REQUESTS, f"over {self.limits.connections} connections: retry later")
+            self.reject(
+                HTTPStatus.TOO_MANY_REQUESTS, f"too many connections (limit: {self.limits.connections}): retry later"
+            )
         self.transport.abort()
 
     def reject(self, status: HTTPStatus, error: str) -> None:

@@ -148,7 +148,7 @@ class Feed(Struct):
             if self._version is None:
                 self.miss(f"pods: {error}")
             elif isinstance(error, Forbidden):
-                self.miss(f"the exit codes of evicted pods: {error}")
+                self.miss(f"exit codes of evicted pods: {error}")  # reported as "Not measured: ..."
             self._version = None
         clock.wait(threading.Event(), max(0.0, started + RETRY_EVERY - clock.monotonic()))
 

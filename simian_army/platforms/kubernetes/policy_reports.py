@@ -31,15 +31,15 @@ FLEET, MONKEY = "simian-army/fleet", "simian-army/monkey"
 """The labels that identify the fleet and the monkey that wrote a report."""
 
 RESULTS = {"error": "fail", "warning": "warn", "info": "warn"}
-"""The report result for a finding that needs fixing, by severity."""
+"""Maps a finding's severity to a PolicyReport ``result`` value. Used for findings that need fixing."""
 
 STATES = {"prove": "skip", "proved": "pass"}
-"""The report result for a finding that needs no fix, by the finding's state."""
+"""Maps a finding's state to a PolicyReport ``result`` value. Used for findings that need no fix."""
 
 SEVERITIES = {"error": "high", "warning": "medium", "info": "info"}
 
 MAX_RESULTS = 100
-"""The maximum results per report. Even with the longest texts, they fit within the 1.5 MiB object size limit."""
+"""The maximum number of results per report, chosen so that a report never exceeds the 1.5 MiB object size limit."""
 
 MAX_TEXT = 1000  # characters
 
@@ -48,7 +48,7 @@ Place: TypeAlias = tuple[str, str]
 
 
 class PolicyReports(Value):
-    """One fleet's policy reports in one cluster. Other reports are never modified.
+    """Manages the policy reports that this installation writes to a cluster. Other reports are never modified.
 
     ``monkeys`` names all monkeys that write reports. ``may_go_on`` returns whether writes are still allowed.
     """

@@ -81,7 +81,7 @@ class PolicyResults(Struct):
     def _read(self, scope: str) -> list[PolicyViolation]:
         kinds = list(served_kinds(self.finder.catalog))
         if not kinds:
-            raise PlatformError("the cluster serves no policy reports; is Kyverno installed?")
+            raise PlatformError("the cluster does not serve a policy report API; is Kyverno installed?")
         lists = ObjectLists(self.finder.lists.client, PAGE)
         query = (("labelSelector", f"{MANAGED_BY}!={SOURCE}"),)
         found = [lists.collect(Call("list", kind, scope, query=query), self._broken) for kind in kinds]

@@ -165,7 +165,7 @@ class MetadataDecoder:
                 fields[key] += (data[at : at + size],)
             at += size
         if at > end:
-            raise ValueError("an object ends in the middle of a field")
+            raise ValueError("an object is truncated in the middle of a field")
         self._latest = data[start:at], fields
         return fields
 
@@ -227,7 +227,7 @@ def _fields(data: bytes, at: int, end: int) -> Iterator[tuple[int, int, int]]:
 def _expect_integer(key: int) -> None:
     """Raise an error unless the field is an integer, the only type in metadata besides strings and messages."""
     if key & 7:
-        raise ValueError(f"field {key >> 3} has the unknown type {key & 7}")
+        raise ValueError(f"field {key >> 3} has unsupported wire type {key & 7}")
 
 
 def _integer(data: bytes, at: int) -> tuple[int, int]:

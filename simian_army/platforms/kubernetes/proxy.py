@@ -32,7 +32,7 @@ class Proxy:
         except (ValueError, KeyError):
             self._address = "", 0
         if not self._address[0]:
-            raise ValueError(f"its proxy URL is invalid; use SCHEME://HOST:PORT (schemes: {', '.join(PORTS)})")
+            raise ValueError(f"the proxy URL is invalid; use SCHEME://HOST:PORT (schemes: {', '.join(PORTS)})")
         self.is_socks = self._url.scheme.startswith("socks")
         login = f"{unquote(self._url.username or '')}:{unquote(self._url.password or '')}"
         self.headers = (("Proxy-Authorization", f"Basic {b64encode(login.encode()).decode()}"),) if login != ":" else ()

@@ -9,11 +9,11 @@ from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.kinds import Kind
 
 _METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELETE"}
-"""The HTTP methods of the verbs that change something. The others are reads."""
+"""Maps each Kubernetes write verb to its HTTP method. All other verbs use GET."""
 
 
 class Call(Value):
-    """A request. ``verb`` is the RBAC verb.
+    """A Kubernetes API request. ``verb`` is the RBAC verb.
 
     ``partial`` requests only metadata, and ``protobuf`` requests it as protobuf if the server supports that. ``table``
     requests the columns that kubectl prints. ``merge`` sends a merge patch instead of a JSON patch, and ``path`` is the

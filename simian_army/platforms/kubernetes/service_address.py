@@ -16,7 +16,7 @@ from simian_army.platforms.kubernetes.service_names import selecting_services
 from simian_army.platforms.kubernetes.workload_facts import is_for_clients
 
 REQUEST = "simian-army/request"
-"""The annotation with the path to request: on the workload, its pod template or its Service."""
+"""The annotation that sets the HTTP path to probe. It can be set on a workload, its pod template or its Service."""
 
 WORKLOAD_KINDS = ("deployment", "statefulset", "daemonset", "replicaset")
 
@@ -65,9 +65,9 @@ def address_of(workload: Json, services: Iterable[Json]) -> ServiceAddress | Rea
         if (ip := _cluster_ip(service)) and (port := next(_ports(service), None)):
             path = annotated_path(workload, service)
             if path and not is_path(path):
-                return Reason(Code.INVALID_PATH, f"the annotation {REQUEST} must be a plain path, such as /products")
+                return Reason(Code.INVALID_PATH, f"the annotation {REQUEST} must be a URL path, such as /products")
             return ServiceAddress(f"{at(service, 'metadata.namespace')}/{_name(service)}", ip, port, path)
-    return Reason(Code.NO_SERVICE, "no Service with a cluster IP and a TCP port selects its pods")
+    return Reason(Code.NO_SERVICE, "no Service with a cluster IP and a TCP port selects the workload's pods")
 
 
 def ranked_services(services: Iterable[Json], labels: Mapping[str, str], workload: Json) -> list[Json]:

@@ -10,21 +10,21 @@ from simian_army.core.text import limited
 from simian_army.platforms.kubernetes.facts import at, images_of
 
 MOST = 512
-"""The maximum length of an image or revision that is read. Tenants control these values."""
+"""The length limit for image names and revisions, which are untrusted input from tenants."""
 
 POD_REVISIONS = ("pod-template-hash", "controller-revision-hash")
-"""The labels with which controllers mark the revision of a pod."""
+"""The labels in which controllers store a pod's revision."""
 
 WORKLOAD_REVISIONS = (
     "deployment.kubernetes.io/revision",
     "deprecated.daemonset.template.generation",  # apps/v1 still maintains it, and has no field in its place
     "rollout.argoproj.io/revision",
 )
-"""The annotations that count the changes to a workload's pod template."""
+"""The annotations that hold a workload's revision number, which increases whenever its pod template changes."""
 
 
 class SubjectFacts(TypedDict):
-    """The facts that identify what a fault on an object tests. Unknown values are None."""
+    """The images and revision of a target, which record the version that was tested. Unknown values are None."""
 
     images: Mapping[str, str] | None
     revision: str | None

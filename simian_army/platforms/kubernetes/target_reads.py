@@ -19,7 +19,7 @@ from simian_army.platforms.kubernetes.listing import AT_ONCE
 from simian_army.platforms.kubernetes.request import Call
 
 MAX_VERSION_AGE = 30.0
-"""The maximum age of a resourceVersion to start a watch from, in seconds. The API server keeps at least 75 s."""
+"""How long a resourceVersion may be used to start a watch, in seconds. The API server keeps 75 s of history or more."""
 
 
 class _Metadata(TypedDict):

@@ -28,16 +28,19 @@ from simian_army.platforms.kubernetes.metadata import WHOLE, Entry, SharedLabels
 from simian_army.platforms.kubernetes.request import Call
 
 WATCH_SECONDS = 3
-"""The duration of a watch. This is the minimum, because the API server sends a bookmark two seconds before the end."""
+"""The duration of a watch, in seconds.
+
+A shorter watch would miss the final bookmark event, which the API server sends two seconds before the timeout.
+"""
 
 LEAST_LEAD = timedelta(seconds=WATCH_SECONDS + 0.5)
-"""A search uses watches only if its run is at least this far in the future; otherwise it lists immediately."""
+"""The time needed to refresh the cache with watches. If a run is due sooner, its targets are listed instead."""
 
 MANY = 16
-"""A search with more lists than this does not use watches, because each watch needs its own connection."""
+"""A target search that needs more list requests than this uses no watches, since each would need its own connection."""
 
 WATCHED = frozenset({POD, NAMESPACE, *(KINDS[name] for name in MAKERS)})
-"""The kinds of which a cluster may have many objects. The others are always listed."""
+"""The kinds that are cached and watched, because their lists can be large. Other kinds are listed every time."""
 
 KEEP = 900.0
 """Seconds after which an unused cached list is dropped. The API server's watch history has expired by then anyway."""
@@ -164,7 +167,7 @@ class Copies:
         errors = [str(error) for update in ended if (error := update.exception())]
         trouble = "a watch did not finish in time" if hanging else "".join(errors[:1])
         if trouble and not self.trouble:
-            info("no watch", why=trouble, next="the objects are listed")
+            info("no watch", why=trouble, next="falling back to list requests")
         self.trouble = trouble
         updated = {
             call: update.result() for call, update in updates.items() if update in ended and not update.exception()
@@ -191,7 +194,7 @@ class Copies:
             elif change.entry:
                 entries[change.entry.metadata.uid] = change.entry
         if reached < version:
-            raise PlatformError(f"{request}: the watch ended at version {reached}, but the cluster is at {version}")
+            raise PlatformError(f"{request}: the watch ended at resourceVersion {reached}, before reaching {version}")
         share = SharedLabels().share
         for entry in entries.values():
             share(entry)
@@ -203,7 +206,7 @@ class Copies:
 
 @dataclass(slots=True)
 class CopiedLists(ObjectLists):
-    """Lists objects for a search that runs repeatedly. Caches metadata lists, unless the search uses too many."""
+    """Lists objects for a recurring target search. Metadata lists are cached, unless there are more than ``MANY``."""
 
     separate: ClassVar[int] = 3
     copies: Copies = field(kw_only=True)

@@ -50,7 +50,7 @@ from simian_army.platforms.kubernetes.request import Call
 
 
 class Workload(Value):
-    """The data kept about a workload until its facts are computed.
+    """The workload fields that ``WorkloadFacts`` needs as input.
 
     ``labels`` are its pods' labels, or None if it creates no pods. ``wanted`` is its desired pod count, or None if
     unknown. ``needs`` holds the pods' scheduling requirements.

@@ -18,10 +18,10 @@ MAX_REQUESTS = 8
 """The maximum number of concurrent removals."""
 
 SEND_FOR = 10.0
-"""Seconds after which no further removal is sent; the next attempt handles the rest."""
+"""The time limit for sending a batch of removal requests, in seconds. The next attempt removes any remaining toxics."""
 
 Proxies: TypeAlias = Mapping[str, dict[str, Any] | str]
-"""Proxies by name; an unreadable proxy is replaced by the reason as a string."""
+"""Maps each proxy name to the proxy's fields, or to an error message if the proxy cannot be read."""
 
 Toxic: TypeAlias = tuple[str, str]
 """Identifies a fault's toxics: the proxy name, and the toxic name without its numeric suffix."""
@@ -42,7 +42,7 @@ def remove_toxics(server: ProxyServer, toxics: Sequence[Toxic]) -> list[Removal]
     try:
         after = _read(server, names)
     except SimianError as error:
-        unknown = Removal(trouble=f"removal sent, but its effect is unknown: {error}")
+        unknown = Removal(trouble=f"the removal was requested but could not be verified: {error}")
         return [unknown if present[toxic] else _absent(server, before, toxic) for toxic in toxics]
     return [removal.result(toxic, after) if present[toxic] else _absent(server, before, toxic) for toxic in toxics]
 
@@ -79,7 +79,7 @@ class ToxicRemoval(Struct):
             return Removal(proxy.proxy, removed=True, trouble=proxy.trouble)
         place = f"{self.server.endpoint}: {toxic[0]}"
         if any(name in self._unsent for name in left):
-            return Removal(trouble=f"{place}: pending; other removals took {SEND_FOR:g} s", under_way=True)
+            return Removal(trouble=f"{place}: removal deferred; the batch exceeded {SEND_FOR:g} s", under_way=True)
         still_there = f"{place}: the toxic {left[0][1]} is still present after being removed"
         return Removal(trouble=self._errors.get(left[0]) or still_there)
 

@@ -27,8 +27,8 @@ def check_exposure(server: ProxyServer) -> Iterator[Evidence]:
     """Warn if the toxiproxy API, which has no authentication, is not on a loopback address."""
     if is_loopback(server.endpoint):
         return
-    risk = "its API has no authentication, so any client can change every proxy; allow only the agent to reach it"
-    yield Evidence(holds=True, detail=f"warning: {server.endpoint} is not on loopback, and {risk}")
+    risk = "its API has no authentication, so any client can modify any proxy; allow access only from the agent"
+    yield Evidence(holds=True, detail=f"warning: {server.endpoint} is not a loopback address, and {risk}")
 
 
 def check_selector(servers: Sequence[ProxyServer], selector: Selector) -> Iterator[Evidence]:

@@ -91,7 +91,7 @@ class ToxiproxyClient(Struct):
 
         If a toxic is changed while one of its proxy's clients is not reading, toxiproxy blocks requests for that proxy
         and for the list of proxies until the client reads again. If the client is gone, those requests block forever.
-        tests/platforms/toxiproxy/test_stalled_client.py shows why the proxy is not disabled.
+        tests/platforms/toxiproxy/test_stalled_client.py shows why we do not disable the proxy as a workaround.
         """
         if url == VERSION or _never_sent(error.__cause__):
             return error
@@ -99,8 +99,8 @@ class ToxiproxyClient(Struct):
             self._exchange("GET", VERSION)
         except PlatformError:
             return error
-        reason = "a client of one proxy has stopped reading, which blocks that proxy and any new connections through it"
-        fix = "unless that client resumes soon, restart toxiproxy and recreate its proxies"
+        reason = "a proxy is blocked, even for new connections, because one of its clients has stopped reading data"
+        fix = "if this persists, restart toxiproxy and recreate its proxies"
         kind = Blocked if type(error) is PlatformError else type(error)
         return kind(f"{error}; {reason} (toxiproxy issue #558); {fix}")
 
@@ -128,7 +128,7 @@ class ToxiproxyClient(Struct):
         call = self.call(method, url)
         if not error.sent:
             return PlatformError(
-                f"{call}: cannot be reached ({error}); check the endpoint, and make sure toxiproxy is running"
+                f"{call}: connection failed ({error}); check the endpoint, and make sure toxiproxy is running"
             )
         if method == "GET":
             return PlatformError(f"{call}: no response within {self.timeout:g} s ({error})")

@@ -144,7 +144,7 @@ class Toxiproxy(Value):
             if target.id == id_of(server.endpoint, target.name):
                 return server
         known = ", ".join(server.endpoint for server in self.servers)
-        hint = "add its server to platforms.toxiproxy.endpoints"
+        hint = "add the server's URL to platforms.toxiproxy.endpoints"
         raise WrongPlace(f"toxiproxy: {target.id} is not on a configured endpoint ({known}); {hint}")
 
     def _identity(self, server: ProxyServer) -> Identity:

@@ -147,7 +147,7 @@ class ProxyServer:
             except SimianError as error:
                 if not number:
                     raise
-                raise Unknown(f"{number} of {len(wanted)} toxics were added, then: {error}") from error
+                raise Unknown(f"failed after adding {number} of {len(wanted)} toxics: {error}") from error
         self._compare(name, proxy, wanted)
 
     def remove(self, name: str, toxic_name: str) -> bool:
@@ -196,8 +196,8 @@ class ProxyServer:
 
     def _must_be_addressable(self, name: str) -> None:
         if not is_addressable(name):
-            hint = "give the proxy a name without slashes or control characters"
-            raise PlatformError(f"{self.endpoint}: the proxy {name!r} cannot be addressed over HTTP; {hint}")
+            hint = "avoid slashes and control characters"
+            raise PlatformError(f"{self.endpoint}: the proxy {name!r} has a name that cannot be used in a URL; {hint}")
 
     def _compare(self, name: str, proxy: Any, wanted: Mapping[str, Json]) -> None:
         """Compare the toxics on the server with those that were sent."""
@@ -208,13 +208,13 @@ class ProxyServer:
         except Gone:
             raise
         except SimianError as error:  # the toxics were already sent, so they may be present
-            raise Unknown(f"{names} was added, but its effect is unknown: {error}") from error
+            raise Unknown(f"added {names}, but could not verify the result: {error}") from error
         for toxic_name, toxic in wanted.items():
             if toxic_name not in added:
                 problem = f"the server accepted the toxic {toxic_name}, but does not list it"
                 raise Unknown(f"{self.endpoint}: {name}: {problem}")
             if changes := differences(toxic, vars(added[toxic_name])):
-                raise Unknown(f"{self.endpoint}: {name}: the server changed the toxic {toxic_name}: {changes}")
+                raise Unknown(f"{self.endpoint}: {name}: the toxic {toxic_name} differs from the request: {changes}")
 
     @contextmanager
     def _explain_errors(self, act: str) -> Iterator[None]:
@@ -245,7 +245,7 @@ def _problem(name: str, proxy: object) -> str:
     if missing:
         return f"missing {', '.join(missing)}"
     if proxy["name"] != name or not is_addressable(name):
-        return "its name cannot be used in a URL"
+        return "the proxy name cannot be used in a URL"
     toxics = proxy["toxics"]
     if not all(
         isinstance(toxic, dict) and isinstance(toxic.get("name"), str) and isinstance(toxic.get("type"), str)

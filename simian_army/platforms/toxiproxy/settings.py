@@ -9,7 +9,7 @@ from simian_army.core.values import Value
 
 
 class ToxiproxySettings(Value):
-    """A fleet's toxiproxy servers, by API URL (``http://127.0.0.1:8474``).
+    """The toxiproxy settings. ``endpoints`` lists the servers' API URLs, such as ``http://127.0.0.1:8474``.
 
     ``timeout`` is the request timeout in seconds. ``fleet`` and ``key`` are used to name and sign toxics.
     """
@@ -31,7 +31,7 @@ class ToxiproxySettings(Value):
         urls = tuple(dict.fromkeys(endpoint.rstrip("/") for endpoint in self.endpoints))
         invalid = [url for url in urls if not _is_server(url)]
         if invalid or not urls:
-            text = f"{', '.join(invalid) or 'an empty list'} is not a valid URL (example: http://127.0.0.1:8474)"
+            text = f"expected URLs such as http://127.0.0.1:8474, got {', '.join(invalid) or 'an empty list'}"
             raise ConfigError([Mistake("simian.yaml", 0, "platforms.toxiproxy.endpoints", text)])
         return urls
 

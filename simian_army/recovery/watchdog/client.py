@@ -19,7 +19,7 @@ from simian_army.recovery.watchdog.record import Record, record_name, to_text
 from simian_army.recovery.watchdog.store import RecordsError, RecordStore
 
 HEARTBEAT_TIMEOUT = 10.0
-"""Seconds without a heartbeat after which the watchdog counts as lost."""
+"""The watchdog is considered dead if it sends no heartbeat for this many seconds."""
 
 START_TIMEOUT = 60.0
 """Seconds allowed for a watchdog to start and acknowledge a record. Starting is slow on a busy machine."""

@@ -138,7 +138,7 @@ class FileRecordStore(Struct):
         try:
             yield
         except OSError as error:
-            raise RecordsError(f"the records in {self.path} cannot be accessed: {error.strerror or error}") from error
+            raise RecordsError(f"cannot access watchdog records in {self.path}: {error.strerror or error}") from error
 
 
 def _read_text(file: Path) -> str | None:

@@ -13,14 +13,14 @@ from simian_army.core.values import Value
 from simian_army.recovery.watchdog.store import RecordsError, Role, StoredRecord
 
 RECORD = "simian-army/record"
-"""The label of each record's Secret; its value is the name of the fleet."""
+"""The label that identifies a Secret as a watchdog record. Its value is the fleet name."""
 
 _TEXT, _ACKNOWLEDGED, _REVERTED, _FAILED = "record", "acknowledged", "ended", "failed"
 """The keys in a Secret's data. They are persisted, so they must not change."""
 
 
 class SecretRecordStore(Value):
-    """A ``RecordStore`` that uses one Secret for each record, and one more for both heartbeats."""
+    """A ``RecordStore`` that uses one Secret per record, plus one for the agent's and the watchdog's heartbeats."""
 
     port: SecretsPort
     namespace: str
@@ -99,7 +99,7 @@ class SecretRecordStore(Value):
         try:
             yield
         except (PlatformError, Refused) as error:
-            raise RecordsError(f"the records in {self.place} cannot be accessed: {error}") from error
+            raise RecordsError(f"cannot access watchdog records stored in {self.place}: {error}") from error
 
 
 def _stored_record(secret: Mapping[str, Any]) -> StoredRecord | None:

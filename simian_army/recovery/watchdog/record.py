@@ -20,7 +20,7 @@ from simian_army.recovery.watchdog.store import RecordStore, StoredRecord
 
 
 class Record(Value):
-    """An active fault with its undo data, the mark on its target, and its timezone-aware deadline."""
+    """The data that the watchdog needs to revert an active fault. The deadline is timezone-aware."""
 
     run: Run
     fault: Fault
@@ -94,7 +94,7 @@ class CheckedRecord(Value):
 
 
 class SignedRecords(Value):
-    """Reads one fleet's records for recovery, and verifies their signatures."""
+    """Reads one fleet's watchdog records for recovery, and verifies their signatures."""
 
     key: bytes
     fleet: str

@@ -32,7 +32,7 @@ HEAD_START = 1.5
 """Seconds that the watchdog waits after a deadline, so that the agent normally reverts the fault first."""
 
 AGENT_TIMEOUT = 60.0
-"""Seconds without a heartbeat from any agent after which every fault is reverted."""
+"""If no agent sends a heartbeat for this many seconds, the watchdog reverts every fault."""
 
 FIRST_RETRY, LAST_RETRY = 0.5, 30.0
 """The initial and the maximum delay between revert attempts, in seconds."""
@@ -66,7 +66,9 @@ class WatchedFault:
 
 @dataclass(slots=True)
 class WatchdogService:
-    """Watches the records of one fleet. It needs the platforms and the fleet key, but no ledger, lease or guard.
+    """Polls one fleet's watchdog records, and reverts the faults that the agent does not revert in time.
+
+    It needs only platform access and the fleet key, and does not use the ledger, the lease or the guards.
 
     - ``keep_running``: if true, keep running even when no record is left and the agent has stopped.
     - ``agent_timeout``: every fault is reverted if no agent sends a heartbeat for this many seconds.
@@ -152,10 +154,10 @@ class WatchdogService:
     def _watch_new(self, stored: StoredRecord, now: float) -> None:
         record = from_text(self.key, self.fleet, stored.text)
         if record is None or record.name != stored.name or record.fault.kind not in self.kinds:
-            reason = "its signature is not valid for this fleet and record name"
+            reason = "the signature does not match the configured key, fleet name or record name"
             if record and record.name == stored.name:
                 reason = f"the fault kind {record.fault.kind} is not installed"
-            log.warning("watchdog record %s is ignored: %s", stored.name, reason)
+            log.warning("ignoring watchdog record %s: %s", stored.name, reason)
             self._ignored.add(stored.name)
             return
         until = now + self._seconds_left(record, acknowledged=stored.acknowledged)
@@ -207,7 +209,7 @@ class WatchdogService:
             self.records.mark_reverted(name, proof.detail)
         except RecordsError:
             log.exception(
-                "the fault was reverted, but this could not be recorded; the revert will be repeated, which is harmless"
+                "reverted the fault, but could not update its watchdog record; the revert will be safely repeated"
             )
             return False
         self._watched.pop(name, None)
@@ -220,7 +222,7 @@ class WatchdogService:
         backoff = min(LAST_RETRY, FIRST_RETRY * 2 ** min(watched.tries - 1, 10))
         watched.next_try = self.clock.monotonic() + (1.0 if proof.under_way else backoff)
         fault = watched.held.fault
-        log.warning("not reverted yet: %s on %s: %s", fault.kind, fault.target, proof.detail)
+        log.warning("%s on %s has not been reverted yet: %s", fault.kind, fault.target, proof.detail)
         if not (proof.holds or proof.under_way):
             self._report_failure(watched, RevertFailure.of(proof))
 

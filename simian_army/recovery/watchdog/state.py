@@ -71,7 +71,7 @@ BY_RECORD = "recorded"
 """The phase that is shown for a fault that has a watchdog record but is not in the ledger."""
 
 OVERDUE_AFTER = timedelta(seconds=5)
-"""How long after its deadline a fault counts as overdue. The watchdog itself waits 1.5 s for the agent to revert it."""
+"""A fault is overdue if it is still active this long after its deadline. The watchdog starts reverting after 1.5 s."""
 
 
 class KnownFault(Value):

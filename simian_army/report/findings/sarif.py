@@ -63,7 +63,7 @@ def _results(findings: Sequence[Finding]) -> Iterator[Mapping[str, Any]]:
 def _result(findings: Sequence[Finding], location: Mapping[str, Any] = NOTHING) -> Mapping[str, Any]:
     """Return the SARIF result for one location.
 
-    Commands are kept out of the message, because their braces would have to be doubled there.
+    Commands are kept out of the message, because SARIF would require their braces to be escaped.
     """
     first = findings[0]
     names = dict.fromkeys(printable(finding.target) for finding in findings)

@@ -94,7 +94,7 @@ class ExperimentTemplates(Samples):
 
 
 class WideExperimentTemplates(ExperimentTemplates):
-    """FIS templates that cover all the resource types whose checks require additional API requests."""
+    """Sample FIS templates that target many resource types, to exercise every check that makes extra API requests."""
 
     def steps(self, name: str) -> Mapping[str, tuple[Json, Json]]:
         ec2 = self.client("ec2")

@@ -23,7 +23,7 @@ def check_changed_meanwhile(harness: FaultHarness) -> None:
     if _same_field_changed(held, changed):
         expect(
             result.detail != usual_detail,
-            f"another writer changed the same field, but the revert reports only {result.detail!r}",
+            f"another writer changed the same field, but the revert did not mention the conflict: {result.detail!r}",
         )
 
 
@@ -34,7 +34,7 @@ def check_gone_meanwhile(harness: FaultHarness) -> None:
     if harness.kind().reversible:
         held = _inject(harness)
         harness.world.remove(held.fault.target)
-        expect(not harness.seen(held.fault).holds, "the target was deleted, but observe still reports the effect")
+        expect(not harness.seen(held.fault).holds, "the target was deleted, but observe() still reported the effect")
         _revert(harness, held, "the target was deleted")
     _expect_refused_when_gone(harness)
 
@@ -49,12 +49,12 @@ def _expect_refused_when_gone(harness: FaultHarness) -> None:
         harness.kind().inject(fault, harness.mark(fault))
     except SimianError as error:
         refusal = error
-    expect(refusal is not None, "the target was deleted, but neither prepare nor inject raised an error")
+    expect(refusal is not None, "the target was deleted, but neither prepare() nor inject() raised an error")
     expect(
         not isinstance(refusal, Unknown),
-        f"the target was deleted, but inject raised Unknown instead of refusing: {refusal}",
+        f"the target was deleted, but inject() raised Unknown instead of Gone or Refused: {refusal}",
     )
-    expect_unchanged(before, harness.world.look(), "the target was deleted, but inject")
+    expect_unchanged(before, harness.world.look(), "the target was deleted, but inject()")
     harness.kind().observe(fault)
 
 
@@ -62,7 +62,7 @@ def check_mark_forged(harness: FaultHarness) -> None:
     """A mark with an invalid signature is ignored, and `inject` never overwrites an existing mark."""
     held = _inject(harness)
     harness.world.forge(held.fault.target, _forge(held.mark))
-    _revert(harness, held, "the mark was forged", unmarked=False)
+    _revert(harness, held, "the fault mark was forged", unmarked=False)
     _expect_marks_kept(harness)
 
 
@@ -75,9 +75,9 @@ def _expect_marks_kept(harness: FaultHarness) -> None:
         fault = replace(fault, undo=harness.kind().prepare(fault))
         harness.kind().inject(fault, harness.mark(fault, "others2345"))
     except SimianError:
-        expect_unchanged(before, harness.world.look(), "inject refuses a marked target, but")
+        expect_unchanged(before, harness.world.look(), "despite rejecting an already marked target, inject()")
     kept = [mark for mark in harness.world.marks() if mark in marks]
-    expect(kept == marks, "inject overwrites an existing mark")
+    expect(kept == marks, "inject() overwrote an existing fault mark")
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,14 +105,14 @@ def _revert(harness: FaultHarness, held: _Held, event: str, *, unmarked: bool = 
     """
     changed = harness.world.look()
     result = harness.revert(held.fault, held.mark)
-    expect(result.holds, f"{event}, and the revert fails: {result.detail}")
+    expect(result.holds, f"after {event}, the revert failed: {result.detail}")
     # a backup outlives the fault if another writer's value has replaced the original
     retained = (result.facts or {}).get(RETAINED, ()) if _same_field_changed(held, changed) else ()
     after = {name: obj for name, obj in harness.world.look().items() if name in held.before or name not in retained}
     errors = revert_errors(held.before, held.injected, changed, after)
-    expect(not errors, f"{event}, and after the revert {'; '.join(errors[:5])}")
+    expect(not errors, f"after {event}, the revert left incorrect values: {'; '.join(errors[:5])}")
     if unmarked:
-        harness.unmarked(held.mark, f"{event}, and the revert reports success")
+        harness.unmarked(held.mark, f"after {event}, the revert reported success")
     return result
 
 

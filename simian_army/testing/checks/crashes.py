@@ -54,16 +54,16 @@ def _die_while_injecting(harness: FaultHarness, watcher: CallWatcher) -> None:
     mark = harness.mark(fault)
     with suppress(ProcessDied):
         harness.kind(watcher).inject(fault, mark)
-    when = f"injecting, {_failed_call(watcher)}"
+    when = f"while injecting, {_failed_call(watcher)}"
     if not harness.kind().reversible:
         result = harness.revert(fault, mark)
-        expect(result.holds, f"{when}: the revert fails: {result.detail}")
+        expect(result.holds, f"{when}: the revert failed: {result.detail}")
         return
     changed = [path for path in changed_paths(before, harness.world.look()) if path[0] in before]
     expect(
         not changed or mark.run in harness.runs(),
-        f"{when}: {', '.join(map(path_text, changed[:3]))} changed, but there is no mark: "
-        "write the mark first, or in the same request",
+        f"{when}: {', '.join(map(path_text, changed[:3]))} changed, but there is no fault mark; "
+        "write the mark before the change, or in the same request",
     )
     harness.restored(fault, mark, before, when)
 
@@ -74,14 +74,16 @@ def _die_while_reverting(harness: FaultHarness, watcher: CallWatcher) -> None:
     harness.kind().inject(fault, mark)
     with suppress(ProcessDied):
         harness.kind(watcher).revert(harness.written(fault), mark)
-    harness.restored(fault, mark, before, f"reverting, {_failed_call(watcher)}")
+    harness.restored(fault, mark, before, f"while reverting, {_failed_call(watcher)}")
 
 
 def _lose_answer_while_preparing(harness: FaultHarness, watcher: CallWatcher) -> None:
     fault, writes = harness.fault(), harness.world.writes()
     kind = harness.kind(watcher)
     _result_or_error(lambda: kind.prepare(fault), "preparing", watcher)
-    expect(harness.world.writes() == writes, f"preparing, {_failed_call(watcher)}: prepare writes to the platform")
+    expect(
+        harness.world.writes() == writes, f"while preparing, {_failed_call(watcher)}: prepare() wrote to the platform"
+    )
 
 
 def _lose_answer_while_observing(harness: FaultHarness, watcher: CallWatcher) -> None:
@@ -92,7 +94,7 @@ def _lose_answer_while_observing(harness: FaultHarness, watcher: CallWatcher) ->
     guessed = call_failed and isinstance(result, Evidence) and result.holds
     expect(
         not guessed,
-        f"while observing, {_failed_call(watcher)}: observe reports an effect, but the fault was never injected",
+        f"while observing, {_failed_call(watcher)}: observe() reported an effect, but the fault was never injected",
     )
 
 
@@ -100,12 +102,12 @@ def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) ->
     fault, before = harness.prepared(), harness.world.look()
     mark, kind = harness.mark(fault), harness.kind(watcher)
     result = _result_or_error(lambda: kind.inject(fault, mark), "injecting", watcher)
-    when = f"injecting, {_failed_call(watcher)}"
+    when = f"while injecting, {_failed_call(watcher)}"
     if isinstance(result, NOTHING_CHANGED):
         changes = revert_errors(before, before, before, harness.world.look())
-        changes += ["its mark is present"] if mark.run in harness.runs() else []
+        changes += ["the fault mark was written"] if mark.run in harness.runs() else []
         refusal = f"{type(result).__name__} ({result})"
-        expect(not changes, f"{when}: inject raised {refusal}, which implies no change, but {'; '.join(changes[:3])}")
+        expect(not changes, f"{when}: inject() raised {refusal}, which implies no change, but {'; '.join(changes[:3])}")
     if kind.reversible:
         harness.restored(fault, mark, before, when)
 
@@ -116,10 +118,10 @@ def _lose_answer_while_reverting(harness: FaultHarness, watcher: CallWatcher) ->
     harness.kind().inject(fault, mark)
     kind, recorded = harness.kind(watcher), harness.written(fault)
     result = _result_or_error(lambda: kind.revert(recorded, mark), "reverting", watcher)
-    when = f"reverting, {_failed_call(watcher)}"
+    when = f"while reverting, {_failed_call(watcher)}"
     if isinstance(result, Evidence) and result.holds:
         harness.check_restored(mark, before, when)
-    harness.restored(fault, mark, before, f"{when}, and reverted again")
+    harness.restored(fault, mark, before, f"{when}; on the next attempt")
 
 
 def _result_or_error(method: Callable[[], object], doing: str, watcher: CallWatcher) -> object:
@@ -133,12 +135,12 @@ def _result_or_error(method: Callable[[], object], doing: str, watcher: CallWatc
     except SimianError as error:
         return error
     except TooManyCalls:
-        raise Nonconformity(f"{doing}, {_failed_call(watcher)}: the fault kind retries indefinitely") from None
+        raise Nonconformity(f"while {doing}, {_failed_call(watcher)}: the fault kind retries indefinitely") from None
     except Exception as error:  # a fault kind may raise anything
-        message = f"the fault kind raised {type(error).__name__} ({error}), which is not a simian_army error"
-        raise Nonconformity(f"{doing}, {_failed_call(watcher)}: {message}") from error
+        message = f"the fault kind raised {type(error).__name__} ({error}), which is not a SimianError"
+        raise Nonconformity(f"while {doing}, {_failed_call(watcher)}: {message}") from error
 
 
 def _failed_call(watcher: CallWatcher) -> str:
     name = f" ({watcher.calls[watcher.at]})" if len(watcher.calls) > watcher.at >= 0 else ""
-    return f"call {watcher.at + 1}{name}: {watcher.failure}"
+    return f"call {watcher.at + 1}{name} {watcher.failure}"

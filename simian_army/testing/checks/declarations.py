@@ -53,7 +53,7 @@ def check_json(harness: FaultHarness) -> None:
         error = json_error(attribute, value)
         expect(not error, error)
         unknown = sorted(set(value) - set(documented))
-        expect(not unknown, f"the kind's `{attribute}` does not document these keys: {', '.join(unknown)}")
+        expect(not unknown, f"the `{attribute}` attribute does not document these keys: {', '.join(unknown)}")
     harness.mark(fault)
 
 

@@ -18,10 +18,10 @@ def check_prepare(harness: FaultHarness) -> None:
     fault, kind = harness.fault(), harness.kind()
     before, writes = harness.world.look(), harness.world.writes()
     fault = replace(fault, undo=kind.prepare(fault))
-    expect(harness.world.writes() == writes, "prepare writes to the platform before any undo data is recorded")
+    expect(harness.world.writes() == writes, "prepare() wrote to the platform, but must be read-only")
     kind.observe(fault)
-    expect(harness.world.writes() == writes, "observe writes to the platform")
-    expect_unchanged(before, harness.world.look(), "prepare")
+    expect(harness.world.writes() == writes, "observe() wrote to the platform, but must be read-only")
+    expect_unchanged(before, harness.world.look(), "prepare()")
 
 
 def check_write_ahead(harness: FaultHarness) -> None:
@@ -30,12 +30,12 @@ def check_write_ahead(harness: FaultHarness) -> None:
         fault, before = harness.prepared(), harness.world.look()
         mark = harness.mark(fault)
         harness.kind().inject(fault, mark)
-        expect(mark.run in harness.runs(), "inject leaves no mark, so the fault would not be reverted after a crash")
+        expect(mark.run in harness.runs(), "inject() wrote no fault mark, so a crash would leave the fault unreverted")
         found = harness.world.found(FaultOptions.of(harness.kind()).marked_kinds)
         genuine = [target.id for target, found_mark in found if found_mark is not None and found_mark.run == mark.run]
         expect(
             fault.target.id in genuine,
-            "after inject, no mark has a valid signature that covers the target",
+            "inject() did not write a fault mark with a valid signature for the target",
         )
         known = fault if source == "record" else replace(fault, params={}, undo=dict(mark.undo))
         harness.restored(known, mark, before, f"using only the {source}")
@@ -50,7 +50,7 @@ def check_restores(harness: FaultHarness) -> None:
     undeclared = [path for path in changed if path[0] in before and not _is_below(".".join(path[1:]), restores)]
     expect(
         not undeclared,
-        f"inject changes fields that `restores` does not declare: {', '.join(map(path_text, undeclared[:5]))}",
+        f"inject() changed fields that `restores` does not declare: {', '.join(map(path_text, undeclared[:5]))}",
     )
 
 
@@ -66,14 +66,14 @@ def check_effect(harness: FaultHarness) -> None:
 
 def _check_effect_of(harness: FaultHarness) -> None:
     fault, kind = harness.prepared(), harness.kind()
-    expect(not harness.seen(fault).holds, "observe reports an effect before the fault is injected")
+    expect(not harness.seen(fault).holds, "observe() reported an effect before the fault was injected")
     mark = harness.mark(fault)
     kind.inject(fault, mark)
     result = harness.settled(lambda: kind.observe(fault))
-    expect(result.holds, f"the fault is injected, but observe does not see its effect: {result.detail}")
+    expect(result.holds, f"the fault was injected, but observe() reported no effect: {result.detail}")
     if kind.reversible:
         harness.revert(fault, mark)
-        expect(not harness.seen(fault).holds, "observe reports an effect after the fault is reverted")
+        expect(not harness.seen(fault).holds, "observe() reported an effect after the fault was reverted")
 
 
 def check_inject_twice(harness: FaultHarness) -> None:
@@ -84,7 +84,7 @@ def check_inject_twice(harness: FaultHarness) -> None:
     injected = harness.world.look()
     with suppress(SimianError):  # refusing the second inject is also acceptable
         kind.inject(fault, mark)
-    expect_unchanged(injected, harness.world.look(), "a second inject")
+    expect_unchanged(injected, harness.world.look(), "a second inject() call")
     if kind.reversible:
         harness.restored(fault, mark, before, "injected twice")
 
@@ -95,8 +95,8 @@ def check_revert_twice(harness: FaultHarness) -> None:
     harness.revert(fault, mark)
     after, writes = harness.world.look(), harness.world.writes()
     result = harness.revert(fault, mark)
-    expect(result.holds, f"a second revert fails: {result.detail}")
-    expect(harness.world.writes() == writes, "a second revert writes to the platform")
+    expect(result.holds, f"a second revert failed: {result.detail}")
+    expect(harness.world.writes() == writes, "a second revert wrote to the platform, but must be a no-op")
     expect_unchanged(after, harness.world.look(), "a second revert")
 
 
@@ -105,9 +105,9 @@ def check_revert_without_inject(harness: FaultHarness) -> None:
     fault = harness.prepared()
     before, writes = harness.world.look(), harness.world.writes()
     result = harness.revert(fault, harness.mark(fault))
-    expect(result.holds, f"a revert with no prior inject fails: {result.detail}")
-    expect(harness.world.writes() == writes, "a revert with no prior inject writes to the platform")
-    expect_unchanged(before, harness.world.look(), "a revert with no prior inject")
+    expect(result.holds, f"reverting a fault that was never injected failed: {result.detail}")
+    expect(harness.world.writes() == writes, "revert() wrote to the platform, although no fault was injected")
+    expect_unchanged(before, harness.world.look(), "no fault was injected, but revert()")
 
 
 def check_revert_many(harness: FaultHarness) -> None:
@@ -127,17 +127,17 @@ def check_revert_many(harness: FaultHarness) -> None:
         return _combine(results)
 
     combined = harness.settled(revert_all)
-    expect(len(results) == len(held), f"revert_all returns {len(results)} results for {len(held)} faults")
-    expect(combined.holds, f"revert_all fails: {combined.detail}")
+    expect(len(results) == len(held), f"revert_all() returned {len(results)} results for {len(held)} faults")
+    expect(combined.holds, f"revert_all() failed: {combined.detail}")
     left = changed_paths(before, harness.world.look())
-    expect(not left, f"revert_all reports success, but leaves {', '.join(map(path_text, left[:5]))}")
-    expect(not harness.world.marks(), "revert_all reports success, but a mark is still there")
+    expect(not left, f"revert_all() reported success, but did not restore {', '.join(map(path_text, left[:5]))}")
+    expect(not harness.world.marks(), "revert_all() reported success, but left a fault mark behind")
 
 
 def _combine(results: Sequence[Evidence]) -> Evidence:
-    """Merge several results into one, which holds if all of them hold.
+    """Merge several results into one, which succeeds (``holds``) only if all of them succeeded.
 
-    The merged result is in progress if every result that does not hold is still in progress.
+    The merged result is in progress if all of the unsuccessful results are still in progress.
     """
     failed = [result for result in results if not result.holds]
     under_way = bool(failed) and all(result.under_way for result in failed)

@@ -1,4 +1,4 @@
-"""Warn about a revert that reports success only because the mark is gone.
+"""Warn about a revert that reports success only because the fault mark was removed from the target.
 
 This is only a warning, because plug-ins based on an earlier version of ``examples/cut`` have this bug.
 """
@@ -20,9 +20,9 @@ def check_mark_lost(harness: FaultHarness) -> None:
         left = _left_after_success(harness)
     if left:
         warn(
-            f"{harness.kind().name}: after the fault's mark was removed, the revert reports success, "
+            f"{harness.kind().name}: after the fault's mark was removed, the revert reported success, "
             f"but {', '.join(left[:5])}. "
-            "If nothing else could have made the change, undo it even without the mark; otherwise return holds=False"
+            "If only the fault could have made the change, undo it even without the mark; otherwise return holds=False"
         )
 
 
@@ -39,5 +39,5 @@ def _left_after_success(harness: FaultHarness) -> list[str]:
     harness.world.strip(fault.target)
     if not harness.revert(fault, mark).holds:
         return []
-    left = [f"{path_text(path)} is still changed" for path in changed_paths(before, harness.world.look())]
-    return [*left, "observe still sees the effect"] if harness.seen(fault).holds else left
+    left = [f"{path_text(path)} was not restored" for path in changed_paths(before, harness.world.look())]
+    return [*left, "observe() still reported the effect"] if harness.seen(fault).holds else left

@@ -27,11 +27,11 @@ def check_other_place(harness: FaultHarness) -> None:
     with world.other_places(fault.target) as places:
         for place in places:
             results = _revert_through(harness, place, recorded, mark)
-            advice = "it must check the target's ID before it writes"
-            expect(not place.writes(), f"the revert changes objects in {place.name}: {advice}")
+            advice = "check the target's ID before making any change"
+            expect(not place.writes(), f"the revert changed objects in {place.name}; {advice}")
             if any(result.holds for result in results):  # AWS follows the target's ARN to the right region
-                harness.check_restored(mark, before, f"connected to {place.name}")
-    harness.restored(fault, mark, before, "reconnected to the original location")
+                harness.check_restored(mark, before, f"while connected to {place.name}")
+    harness.restored(fault, mark, before, "after reconnecting to the original cluster, account or server")
 
 
 def _revert_through(harness: FaultHarness, place: OtherPlace, fault: Fault, mark: Mark) -> list[Evidence]:
