@@ -33,7 +33,11 @@ class LabelValue(Value):
 
 
 class LabelledPace(Value):
-    """A group's kube-monkey settings: the mean number of working days between faults, and the pods per fault."""
+    """The settings read from a workload's kube-monkey labels.
+
+    ``mean_days`` is the mean number of working days between faults. ``kill_mode`` and ``number`` determine how many
+    pods are affected each time.
+    """
 
     mean_days: float
     kill_mode: str
@@ -55,10 +59,10 @@ def pace_from_labels(members: Sequence[Target]) -> LabelledPace | str:
     answers = list(dict.fromkeys(_read_labels(target) for target in members))
     problem = next((answer for answer in answers if isinstance(answer, str)), "")
     if problem or not answers:
-        return problem or "the group has no members"
+        return problem or "the workload has no pods"
     if len(answers) > 1:
         return (
-            f"the group's members have different values for {MTBF}, {MODE} or {VALUE}; set these labels only on the "
+            f"the workload's pods have different values for {MTBF}, {MODE} or {VALUE}; set these labels only on the "
             "workload"
         )
     return answers[0]
@@ -66,7 +70,7 @@ def pace_from_labels(members: Sequence[Target]) -> LabelledPace | str:
 
 def _read_labels(target: Target) -> LabelledPace | str:
     if any(level.labels is None for level in target.levels):
-        return "the labels of its workload or namespace cannot be read"
+        return "cannot read the labels of the pod's workload or namespace"
     identifiers = list(_values(target, IDENTIFIER))
     if not identifiers:
         return f"no label {IDENTIFIER} on the pod or its workload; add one"
@@ -121,7 +125,7 @@ def _parse_kill_mode(mode: LabelValue | None, value: LabelValue | None) -> tuple
         return f"{MODE}={mode.value} on {mode.place} is not one of {', '.join((*HIGHEST_VALUE, KILL_ALL))}"
     highest = HIGHEST_VALUE[mode.value]
     if value is None:
-        return f"{MODE}={mode.value} requires the label {VALUE}; set it to a whole number from 1 to {highest}"
+        return f"{MODE}={mode.value} requires the label {VALUE}; set it to an integer from 1 to {highest}"
     if not _NUMBER.fullmatch(value.value) or int(value.value) > highest:
-        return f"{VALUE}={value.value} on {value.place} is not a whole number from 1 to {highest} (mode {mode.value})"
+        return f"{VALUE}={value.value} on {value.place} is not an integer from 1 to {highest} (mode {mode.value})"
     return mode.value, int(value.value)

@@ -14,9 +14,9 @@ class LatencyMonkey:
     """Select random Services or proxies and slow down their connections.
 
     Args:
-        mode: how many targets, as for `chaos` but without `one-per-group`.
+        mode: how many targets to select; accepts any `chaos` mode except `one-per-group`.
         fault: name of the fault; by default `service-latency` on Kubernetes, and `proxy-latency` on toxiproxy.
-        params: every parameter of [`service-latency`](faults.md#service-latency) or
+        params: any parameter of [`service-latency`](faults.md#service-latency) or
             [`proxy-latency`](faults.md#proxy-latency).
 
     Raises:

@@ -80,7 +80,7 @@ def _count_for(mode: Mode, *, grouped: bool) -> Count:
 
 
 def _whole_number(name: str, value: object, highest: int | None = None) -> int:
-    allowed = "a whole number of at least 1" if highest is None else f"a whole number from 1 to {highest}"
+    allowed = "a positive integer" if highest is None else f"an integer from 1 to {highest}"
     if highest and isinstance(value, str) and value.removesuffix("%").strip().isdecimal():  # such as "10%"
         value = int(value.removesuffix("%"))
     is_whole = isinstance(value, int) and not isinstance(value, bool)

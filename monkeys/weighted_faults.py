@@ -75,7 +75,7 @@ def propose_fault(faults: Sequence[WeightedFault], target: Target, seed: float) 
 
 def _parse_item(key: str, value: object) -> WeightedFault:
     if not isinstance(value, Mapping):
-        raise ValueError(f"{key}: {value!r} is not {_ITEM}")
+        raise ValueError(f"{key}: {value!r} is not a mapping of the form {_ITEM}")
     unknown = next((word for word in value if word not in _KEYS), None)
     if unknown is not None:
         close = get_close_matches(str(unknown), _KEYS, n=1)
@@ -83,6 +83,6 @@ def _parse_item(key: str, value: object) -> WeightedFault:
         raise ValueError(f"{key}: {unknown!r} is not one of {', '.join(_KEYS)}{hint}")
     weight = value.get("weight", 1)
     if not isinstance(weight, int) or isinstance(weight, bool) or not 1 <= weight <= MAX_WEIGHT:
-        raise ValueError(f"{key}.weight: {weight!r} is not a whole number from 1 to {MAX_WEIGHT}")
+        raise ValueError(f"{key}.weight: {weight!r} is not an integer from 1 to {MAX_WEIGHT}")
     name = parse_fault_name(f"{key}.fault", value.get("fault"))
     return WeightedFault(name, weight, parse_fault_params(f"{key}.params", value.get("params", {})))

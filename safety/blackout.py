@@ -24,7 +24,7 @@ from simian_army.scheduler.calendars.blackout_windows import (
     free_from_all,
 )
 
-UNREADABLE = Fix("other", "make sure that the calendar can be read; until then, it counts as a blackout")
+UNREADABLE = Fix("other", "make sure that the calendar can be read; an unreadable calendar is treated as a blackout")
 
 
 class BlackoutGuard(Value):
@@ -77,7 +77,7 @@ class BlackoutGuard(Value):
                 f"[{window.describe(now, self.zone)}]{_chosen_by(window, chosen)}" for window in blackouts
             )
             end, until = self._end(now, windows)
-            reason = f"{local} is in the blackout {listed}, until {until}"
+            reason = f"{local} is in the blackout {listed}, which lasts until {until}"
             text = f"wait until {until}" if end else "the blackout has no known end: shorten or remove it"
             fix = Fix("wait", text, "safety.blackouts", until=end)
             keys = (f"calendars.{w.name}" if isinstance(w, NamedCalendar) else "safety.blackouts" for w in blackouts)
@@ -122,7 +122,7 @@ def _chosen_by(window: BlackoutWindow | NamedCalendar, chosen: Mapping[str, str]
 def _harmed(scene: Scene) -> Iterator[Target]:
     """Yield the target and everything else that the fault harms.
 
-    An unknown blast radius can be ignored here, because the ``blast-radius`` guard denies the fault.
+    An unknown blast radius can be ignored here, because the ``blast-radius`` guard already denies such faults.
     """
     yield scene.fault.target
     yield from (other for other in scene.blast_radius or () if is_harmed(other))
@@ -131,7 +131,7 @@ def _harmed(scene: Scene) -> Iterator[Target]:
 def _chosen_calendars(target: Target) -> Iterator[tuple[str, str]]:
     """Yield each calendar that a label selects, with the object that carries the label.
 
-    Unreadable labels can be skipped, because the ``opt-in`` guard denies the fault.
+    Unreadable labels can be skipped, because the ``opt-in`` guard already denies the fault in that case.
     """
     if CALENDAR in target.labels:
         yield target.labels[CALENDAR], str(target)

@@ -17,7 +17,7 @@ from simian_army.safety.opt_in import ForeignLabel, consent
 from simian_army.safety.protected import protection
 
 LISTED = 3
-"""The maximum number of non-consenting workloads named in a reason; the rest are only counted."""
+"""The maximum number of workloads listed in a denial message; the rest are only counted."""
 
 ALL_OPT_IN = Fix("other", "ask the owners of these workloads to opt in, or choose another target")
 CHOOSE_ANOTHER = Fix("other", "choose another target: this one affects pods in a protected namespace")
@@ -28,7 +28,7 @@ class BlastRadiusGuard(Value):
 
     Static pods, finished pods and DaemonSet pods that the fault leaves running do not need to opt in. Pods in a
     namespace that matches ``protected`` cannot opt in. ``also`` lists other tools' labels that count as an opt-in.
-    ``own`` maps each fault kind to whether it requires its own opt-in label.
+    ``own`` indicates which fault kinds require a fault-specific opt-in label.
     """
 
     name: ClassVar[str] = "blast-radius"
@@ -45,7 +45,7 @@ class BlastRadiusGuard(Value):
         harmed = [other for other in scene.blast_radius if is_harmed(other)]
         if not harmed:
             unaffected = (
-                f"; {len(scene.blast_radius)} DaemonSet, static or finished pods keep running"
+                f" (ignoring {len(scene.blast_radius)} DaemonSet, static or finished pods)"
                 if scene.blast_radius
                 else ""
             )

@@ -22,7 +22,7 @@ from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 HOUR = timedelta(hours=1)
 
 LATE_START = timedelta(seconds=30)
-"""The maximum time by which the next fault may start earlier than a rate limit or cooldown strictly allows.
+"""The tolerance for rate limits and cooldowns: the next fault may start up to this much early.
 
 A run injects its fault slightly after its scheduled time. Without this tolerance, `cooldown: 1h` would deny every other
 run of `every: 1h`.
@@ -38,13 +38,13 @@ LABELS = {"zone": "topology.kubernetes.io/zone", "region": "topology.kubernetes.
 class BudgetGuard(Value):
     """Deny faults that would exceed `safety.budget` or the monkey's own budget.
 
-    A fault counts from the moment its intent is recorded, whatever its outcome, unless it was denied. It counts towards
-    ``per_hour``, ``per_day`` and ``cooldown`` until that period has elapsed, less a short tolerance (``LATE_START``).
+    A fault counts against the budget as soon as it is recorded in the ledger, even if the injection then fails. Denied
+    faults do not count. The ``per_hour``, ``per_day`` and ``cooldown`` periods have a short tolerance (``LATE_START``).
 
     Args:
         fleet: the limits on the faults of all monkeys together.
         monkeys: the limits for individual monkeys, by name. A fault must be within both budgets.
-        tests: the limit on concurrent resilience tests. No other limit applies to them or counts them.
+        tests: the limit on concurrent resilience tests. These tests are excluded from all other limits.
         week: the working week, for cooldowns that are measured in working days.
 
     A target without a group is counted together with its peers and all other ungrouped targets in the same scope. Nodes
@@ -99,7 +99,7 @@ class BudgetGuard(Value):
 
 
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Suggest waiting until an active fault ends, if any limit that has been reached has no fix of its own.
+    """Yield the default advice for exhausted limits that have no specific fix: wait until an active fault ends.
 
     Also suggest raising those limits, unless one of them is ``per_group`` or ``max_percent``.
     """
@@ -285,15 +285,16 @@ class BudgetCounter(Value):
         # Count targets rather than faults: a member is unavailable only once, however many faults it has.
         others = {attempt.target for attempt in faults} - {self.scene.fault.target.id}
         most = size * percent // 100
-        share = f"{percent}% of {self._members(size, where)} allows {_faults(most)} at a time"
+        share = f"a limit of {percent}% of {self._members(size, where)} allows {_faults(most)} at a time"
         text = f"{share}, and {_others(len(others))} active" if most else share
         count = self._result(name, text, room=len(others) < most)
         return count if most else count._replace(fix=self._share_fix(name, percent, size))
 
     def _count_group_share(self, percent: int) -> Count:
-        """Check ``max_percent``. If the target is a whole group, count the members that the fault stops.
+        """Check the ``max_percent`` limit for the target's group.
 
-        That number is ``scene.most_unavailable``, where None means all members.
+        If the fault targets a whole workload, every pod that it stops counts towards the limit.
+        ``scene.most_unavailable`` holds the number of those pods, or None if the fault stops all of them.
         """
         scene, target, name = self.scene, self.scene.fault.target, "max_percent"
         faults, where = in_group(scene, self._open), in_place(target)
@@ -303,7 +304,7 @@ class BudgetCounter(Value):
             return self._count_share(name, percent, faults, where, len(scene.peers))
         health = (scene.group_health or {}).get(target.group)
         if health is None and not _stops_own_members(scene):
-            return self._result(name, f"not applicable: the fault stops nothing {where}", room=True)
+            return self._result(name, f"not applicable: the fault stops no pods {where}", room=True)
         if health is None or health.whole is None:
             return self._unknown_size(name, where)
         if not health.wanted:
@@ -311,7 +312,7 @@ class BudgetCounter(Value):
         affected = health.wanted if scene.most_unavailable is None else scene.most_unavailable
         others, most = {attempt.target for attempt in faults} - {target.id}, health.wanted * percent // 100
         members = self._members(health.wanted, where)
-        text = f"{percent}% of {members} allows {_faults(most)} at a time; this fault stops {affected}"
+        text = f"a limit of {percent}% of {members} allows {most} to be stopped at a time; this fault stops {affected}"
         count = self._result(name, f"{text}, and {_others(len(others))} active", room=len(others) + affected <= most)
         fewer = Fix("other", f"configure the fault to stop at most {self._members(most, where)} at a time")
         fix = fewer if most else self._share_fix(name, percent, health.wanted)
@@ -339,7 +340,7 @@ class BudgetCounter(Value):
         target, needed = self.scene.fault.target, -(-100 // percent)
         if name == "max_percent" and _has_group(target):
             return more_members(target.group, plural(self._kind), size, needed)
-        return Fix("other", f"at least {needed} {plural(self._kind)} are required")
+        return Fix("other", f"at least {needed} {plural(self._kind)} are required for {name} to allow one fault")
 
     def _count_stopped_members(self, percent: int) -> Iterator[Count]:
         """Check ``max_percent`` for each indirectly affected group, such as a workload with pods on a drained node."""
@@ -348,7 +349,7 @@ class BudgetCounter(Value):
             return
         refusals = [refusal for group in sorted(groups) for refusal in self._refuse(group, groups[group], percent)]
         reasons = [refusal.reason for refusal in refusals]
-        text = join_first(reasons, LISTED, "; ") or f"the fault stops at most {percent}% of each group"
+        text = join_first(reasons, LISTED, "; ") or f"the fault stops at most {percent}% of each affected group"
         count = self._result("max_percent", text, room=not refusals)
         yield count._replace(fix=join_fixes([refusal.fix for refusal in refusals]))
 
@@ -371,7 +372,7 @@ class BudgetCounter(Value):
             spread = f"configure the fault to stop fewer {noun} at a time: max_percent allows {most} in {group}"
         fix = Fix("other", spread) if stopped > most else OTHERS_OPEN
         if size is None:
-            yield Refusal(f"this fault stops {stopped} {noun} of {group}, whose size is unknown", fix)
+            yield Refusal(f"this fault stops {stopped} {noun} of {group}, but the group's size is unknown", fix)
         else:
             open_faults = f", {_others(others)} active there" if others else ""
             stops = f"this fault stops {stopped} of {size} {noun} of {group}"
@@ -432,10 +433,10 @@ def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
 
 
 def _is_similar(target: Target, attempt: Attempt) -> bool:
-    """Return whether an earlier fault's target is counted together with this ungrouped target.
+    """Return whether an earlier fault counts against the per-group limits of ``target``, which has no group.
 
-    All nodes are counted together, even if they have an owner. Comparing scopes is enough to match them, because only
-    nodes have no scope.
+    Ungrouped targets in the same scope (such as a namespace) share these limits. So do all nodes, even those with an
+    owner. Nodes are matched by their empty scope, which no other target has.
     """
     return attempt.scope == target.scope and (target.kind == "node" or not attempt.group)
 
@@ -471,11 +472,11 @@ def _why_no_share_on_aws(scene: Scene, percent: int) -> str:
     if target.platform != "aws":
         return ""
     if target.kind in FAIL_OVER and percent:  # like any group, it may always lose one member
-        return f"a {target.kind} loses only its writer"
+        return f"a {target.kind} failover affects only the primary"
     is_group = target.kind != "instance" and target.group.endswith(f"/{target.name}")
     stops_others = scene.group_health is not None and not _stops_own_members(scene)
     stops_nobody = is_group and scene.health is None and scene.group_health is None
-    return f"the fault stops nothing {in_place(target)}" if stops_others or stops_nobody else ""
+    return f"the fault causes no loss of capacity {in_place(target)}" if stops_others or stops_nobody else ""
 
 
 def _has_group(target: Target) -> bool:

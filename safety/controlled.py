@@ -13,7 +13,10 @@ NOT_A_POD = Verdict("controlled", allowed=True, reason="not applicable: the targ
 REPLACED = Verdict("controlled", allowed=True, reason="a controller owns the pod and will replace it")
 BARE = Verdict("controlled", allowed=False, reason="no controller owns the pod, so nothing would replace it", fix=FIX)
 STATIC = Verdict(
-    "controlled", allowed=False, reason="the pod is a static pod, owned by its node and not by a controller", fix=FIX
+    "controlled",
+    allowed=False,
+    reason="the target is a static pod, which is managed by the kubelet rather than a controller",
+    fix=FIX,
 )
 
 

@@ -30,7 +30,7 @@ class HaltGuard(Value):
         if halt is None:
             return NOT_HALTED
         if halt.doubt:  # a halt source is unreadable; ``ends`` is the command that lifts any halt set there
-            lift = f"If the source holds a halt that is no longer needed, lift the halt with {halt.ends}"
+            lift = f"If a halt is set there and is no longer needed, lift it with {halt.ends}"
             fix = Fix("other", f"make sure that the halt source can be read. {lift}")
             code, reason = Code.HALT_UNKNOWN, halt.reason
         else:

@@ -16,7 +16,7 @@ KEYS = {"kubernetes": "cluster_uid", "aws": "accounts", "toxiproxy": "endpoints"
 """For each platform, the key under ``platforms.<name>`` that identifies where faults may be injected."""
 
 PLACES = {"kubernetes": "cluster", "aws": "account", "toxiproxy": "server"}
-"""For each platform, the noun that messages use for the system that it connects to."""
+"""The noun that messages use for each platform, as in "if this is the right cluster"."""
 
 
 def setting_for(platform: str, name: str) -> str:
@@ -31,7 +31,7 @@ class IdentityGuard(Value):
     A dry run skips the ID and region checks.
 
     For each platform, ``known`` holds the allowed cluster UID, accounts or endpoints, ``servers`` the API URL, and
-    ``regions`` the allowed regions. A platform missing from ``servers`` or ``regions`` is unrestricted in that respect.
+    ``regions`` the allowed regions. If a platform is missing from ``servers`` or ``regions``, that check is skipped.
     All faults are denied on a platform missing from ``known``.
     """
 
@@ -48,11 +48,13 @@ class IdentityGuard(Value):
         """
         identity, platform = scene.identity, scene.fault.target.platform
         if identity is None:
-            return self._denied(f"the identity of {platform} cannot be read")
+            return self._denied(f"cannot identify the connected {platform} {PLACES.get(platform, 'server')}")
         if identity.platform != platform:
-            return self._denied(f"the connection is to {identity.platform}, but the target is on {platform}")
+            return self._denied(f"connected to {identity.platform}, but the target is on {platform}")
         if identity.embedded:
-            return Verdict(self.name, allowed=True, reason=f"not applicable: {identity.endpoint} is embedded")
+            return Verdict(
+                self.name, allowed=True, reason=f"not applicable: {identity.endpoint} is an embedded simulator"
+            )
         server = self.servers.get(platform, "")
         if server and not is_same_server(identity.endpoint, server):
             key = f"platforms.{platform}.server"
@@ -75,11 +77,13 @@ class IdentityGuard(Value):
     def _check_id(self, identity: Identity, platform: str) -> Verdict:
         known, key = self.known.get(platform, frozenset()), f"platforms.{platform}.{KEYS.get(platform, 'id')}"
         if identity.id in known:
-            return Verdict(self.name, allowed=True, reason=f"{identity.endpoint} is {identity.id}, which matches {key}")
+            return Verdict(
+                self.name, allowed=True, reason=f"{identity.endpoint} has ID {identity.id}, which matches {key}"
+            )
         configured = f"is {', '.join(sorted(known))}" if known else "is not set"
-        reason = f"{identity.endpoint} is {identity.id or 'unknown'}, but {key} {configured}"
+        reason = f"the ID of {identity.endpoint} is {identity.id or 'unknown'}, but {key} {configured}"
         setting = setting_for(platform, identity.id)
-        text = f"add {setting} to platforms.{platform}, if this is the right {PLACES.get(platform, 'place')}"
+        text = f"add {setting} to platforms.{platform} if this is the right {PLACES.get(platform, 'place')}"
         return self._denied(reason, Fix("setting", text, key, identity.id) if identity.id else None)
 
     def _denied(self, reason: str, fix: Fix | None = None) -> Verdict:

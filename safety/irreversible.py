@@ -17,9 +17,11 @@ KEY = "safety.allow_irreversible"
 class Reversibility(Value):
     """How a target recovers from one kind of fault.
 
-    The fault is reverted (``reversible``), a controller replaces the target (``replaces``), or the target recreates
-    itself (``target_replaces``). For kinds whose reversibility depends on the individual fault, ``because`` describes
-    what the revert cannot undo.
+    - ``reversible``: the fault can be reverted.
+    - ``replaces``: a controller replaces the target.
+    - ``target_replaces``: the target itself replaces whatever the fault destroys.
+    - ``because``: an optional function that explains why a particular fault cannot be undone. It returns an empty
+      string if the fault can be undone.
     """
 
     reversible: bool
@@ -61,6 +63,6 @@ class IrreversibleGuard(Value):
         if kind in self.allow:
             return Verdict(self.name, allowed=True, reason=f"{kind} is in {KEY} ({allowed_kinds})")
         effect = "destroys this target permanently" if reversibility.replaces else "cannot be undone"
-        reason = f"{kind} {effect}, and it is not in {KEY} ({allowed_kinds})"
-        reason = f"{because}, and {kind} is not in {KEY} ({allowed_kinds})" if because else reason
+        reason = f"{kind} {effect} and is not listed in {KEY} ({allowed_kinds})"
+        reason = f"{because}, and {kind} is not listed in {KEY} ({allowed_kinds})" if because else reason
         return Verdict(self.name, allowed=False, reason=reason, fix=Fix("setting", f"add {kind} to {KEY}", KEY, kind))

@@ -51,7 +51,7 @@ class MinAgeGuard(Value):
 @lru_cache(maxsize=64)
 def _unknown_age(kind: str, minimum: timedelta) -> Verdict:
     if kind in AGELESS:
-        return Verdict("min-age", allowed=True, reason=f"not applicable: a {kind} has no known age")
+        return Verdict("min-age", allowed=True, reason=f"not applicable: a {kind} has no creation time")
     return Verdict(
         "min-age", allowed=False, reason=f"the target's age is unknown, and safety.min_age is {span(minimum)}", fix=FIX
     )

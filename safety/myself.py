@@ -69,7 +69,7 @@ class OwnTask(Struct):
         try:
             reply = ProbeServer(url, self.clock).get("/task")
         except (PlatformError, ValueError) as error:
-            raise PlatformError(f"the task metadata endpoint failed: {error}") from error
+            raise PlatformError(f"the request to the task metadata endpoint failed: {error}") from error
         if arn := _task_in(reply.body):
             return arn
         raise PlatformError(f"the task metadata endpoint returned {reply.status} without a TaskARN")
@@ -163,7 +163,7 @@ class MyselfGuard(Value):
 
     def _own_database(self, target: Target) -> str:
         is_own = self.ledger_hosts and not self.ledger_hosts.isdisjoint(target.facts.get(HOSTS, ()))
-        return f"{target} hosts this fleet's ledger" if is_own else ""
+        return f"{target} hosts the agent's own ledger database" if is_own else ""
 
     def _own_task(self, task: Target) -> str:
         if any(level.kind == "Service" and (level.labels or {}).get(APP) == OURS for level in task.levels):

@@ -37,7 +37,10 @@ from simian_army.core.values import Value, replace
 
 GUARD = "opt-in"
 _OURS = re.compile(r"(?:annotation:)?simian[-_. ]?army(?:\.(?:io|com|org|dev))?[-_./: ]+(.+)", re.IGNORECASE)
-"""Matches our labels in any spelling. A target's labels include its annotations, prefixed with ``annotation:``."""
+"""Matches Simian Army label keys, including misspellings of the ``simian-army/`` prefix.
+
+It also matches annotations, which are stored among a target's labels with the prefix ``annotation:``.
+"""
 _FORBIDS = re.compile(r"optout|exclude|ignore|^halt")
 SIMILAR = 0.8  # minimum similarity (1 is identical) at which a name counts as a misspelling
 
@@ -64,10 +67,10 @@ class ForeignLabel(Value):
 class ConsentKeys(Value):
     """The label keys that decide whether a target has opted in to one kind of monkey (``use``) and fault.
 
-    - ``others``: other tools' labels that count on a workload, by key.
-    - ``anywhere``: the subset that counts at every level.
-    - ``names``, ``workload_names``: display names of the labels that count at every level, and of those that count only
-      on workloads.
+    - ``others``: other tools' opt-in labels that are accepted on a workload, by key.
+    - ``anywhere``: the subset of ``others`` that is accepted on any object, such as a pod or a namespace.
+    - ``names``: display names of the labels that are accepted on any object.
+    - ``workload_names``: display names of the labels that are accepted only on workloads.
     - ``own``: if true, only the ``fault`` label can allow the fault.
     """
 
@@ -99,7 +102,7 @@ def consent(use: str, fault: str, target: Target, also: tuple[ForeignLabel, ...]
 
     The verdict names the object whose label determined the result, such as the workload or the namespace.
 
-    A node needs no label, because its pods must opt in instead. ``also`` lists other tools' labels that count. If
+    A node needs no label, because its pods must opt in instead. ``also`` lists other tools' opt-in labels. If
     ``own`` is true, only the fault-specific label allows the fault.
     """
     if later := target.facts.get(LABELS_LATER):
@@ -201,7 +204,7 @@ def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, F
         return LevelConsent(exact == "enabled", keys.fault, exact, _explain_value(exact), keys.fault)
     for label in labels:
         if label.startswith(keys.any_fault):
-            why = f" allows only individually named faults, and {keys.fault} is missing"
+            why = f" limits the opt-in to specific faults, and {keys.fault} is not set"
             return LevelConsent(False, maybe_quoted(label), labels[label], why, keys.fault)  # noqa: FBT003
     if value is not None:
         return LevelConsent(True, keys.use, value, "")  # noqa: FBT003
@@ -260,20 +263,20 @@ def _decision_verdict(decision: LevelConsent, place: tuple[str, str]) -> Verdict
     if decision.key and decision.value == "disabled":
         fix = _ask_owner(f"set {decision.key}=enabled on", *place)
     if not decision.key:
-        fix = Fix("other", f"ask the target's owner to set {decision.label} to its opt-in value")
+        fix = Fix("other", f"ask the target's owner to opt in by changing the value of {decision.label}")
     return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
 
 
 @lru_cache(maxsize=4096)
 def _opted_out(value: str, kind: str, name: str) -> Verdict:
-    explained = "" if value == "true" else " (any value but false opts out)"
+    explained = "" if value == "true" else " (any value other than false opts out)"
     reason = f"{OPT_OUT}={maybe_quoted(value)} on {_where(kind, name)}{explained}"
     return Verdict(GUARD, allowed=False, reason=reason, fix=_ask_owner(f"remove {OPT_OUT} from", kind, name))
 
 
 def _ask_owner(change: str, kind: str, name: str) -> Fix:
     """Suggest asking the target's owner. No command is offered, because the owner excluded the target on purpose."""
-    return Fix("other", f"the target's owner excluded it: ask the owner before you {change} {_where(kind, name)}")
+    return Fix("other", f"the target was excluded on purpose: ask its owner before you {change} {_where(kind, name)}")
 
 
 def _where(kind: str, name: str) -> str:
@@ -282,13 +285,13 @@ def _where(kind: str, name: str) -> str:
 
 @lru_cache(maxsize=4096)
 def _unreadable(kind: str, name: str) -> Verdict:
-    reason = f"the labels of {kind} {name} cannot be read, and they may include {OPT_OUT}"
+    reason = f"the labels of {kind} {name} cannot be read to check for {OPT_OUT}"
     return Verdict(GUARD, allowed=False, reason=reason, fix=Fix("other", f"allow the agent to read {kind} {name}"))
 
 
 @lru_cache(maxsize=64)
 def _no_label_needed(kind: str) -> Verdict:
-    return Verdict(GUARD, allowed=True, reason=f"not applicable: a {kind} needs no label, but the pods on it do")
+    return Verdict(GUARD, allowed=True, reason=f"not applicable: a {kind} does not need to opt in, but its pods do")
 
 
 @lru_cache(maxsize=4096)
@@ -306,10 +309,11 @@ def _no_label(names: tuple[str, ...], workload_names: tuple[str, ...], kinds: tu
 class OptInGuard(Value):
     """Deny faults on targets that did not opt in.
 
-    ``by_name`` maps each platform whose targets have no labels to the name patterns that opt them in (shell-style
-    ``*``; a leading ``!`` excludes). ``also`` lists other tools' labels that count. ``own`` maps each fault kind to
-    whether it requires its own opt-in; on a platform without labels, such a fault requires the target's exact name to
-    be listed.
+    - ``by_name``: for platforms without labels, the names of the targets that have opted in. These are shell-style
+      patterns, and a leading ``!`` excludes.
+    - ``also``: other tools' labels that are accepted as an opt-in.
+    - ``own``: indicates which fault kinds require a fault-specific opt-in. On a platform without labels, these faults
+      require the target's exact name to be listed.
     """
 
     name: ClassVar[str] = GUARD
@@ -355,7 +359,7 @@ def _consent_by_name(platform: str, name: str, patterns: tuple[str, ...], *, own
         return Verdict(GUARD, allowed=False, reason=f"{name} is excluded by {excluding} in {key}", fix=fix)
     matching = next((pattern for pattern in patterns if pattern[:1] != "!" and fnmatchcase(name, pattern)), "")
     if matching and own and name not in patterns:
-        reason = f"{matching} in {key} is not enough: this fault requires its own opt-in, so list {name} by name"
+        reason = f"the pattern {matching} in {key} is not enough: this fault requires {name} to be listed by name"
         return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
     if matching:
         return Verdict(GUARD, allowed=True, reason=f"{name} matches {matching} in {key}")

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.policy_violations import PolicyResults
 
 LISTED = 5
-"""The maximum number of violations listed in a reason; the rest are only counted."""
+"""The maximum number of violations listed in a denial message; the rest are only counted."""
 
 GENERATED = re.compile(r"(.+)-(?:\d+|[bcdfghjklmnpqrstvwxz2456789]{4,10})")
 """Matches a generated pod, ReplicaSet or Job name: the owner's name, then a number or a vowel-free random suffix."""
@@ -26,7 +26,7 @@ GENERATED = re.compile(r"(.+)-(?:\d+|[bcdfghjklmnpqrstvwxz2456789]{4,10})")
 MADE = ("pod", "replicaset", "job")
 
 FIX = Fix("other", "fix the policy violation")
-UNREADABLE = Fix("other", "fix the reported problem, or remove safety.policies")
+UNREADABLE = Fix("other", "make sure that the agent can read policy reports, or remove safety.policies")
 
 
 class PoliciesGuard(Value):
@@ -53,7 +53,7 @@ class PoliciesGuard(Value):
             return Verdict(self.name, allowed=False, reason=f"policy reports cannot be read: {error}", fix=UNREADABLE)
         broken = [_describe(violation) for violation in _about(harmed, list(found))]
         if not broken:
-            reason = "no policy report shows a violation of a policy listed in safety.policies"
+            reason = "no violations are reported for the policies in safety.policies"
             return Verdict(self.name, allowed=True, reason=reason)
         return Verdict(self.name, allowed=False, reason=join_first(broken, LISTED, "; "), fix=FIX)
 

@@ -14,8 +14,8 @@ from simian_army.safety.probes.probe import ConfiguredProbe, Prober, ProbeReques
 FIX = Fix("wait", "wait until the probe passes again")
 FIX_JUDGE = Fix(
     "other",
-    "to treat missing data as 0 (for example, for an error count), add `missing: 0` to the judge's metric; "
-    "if the groups differ, list comparable members in judge.control",
+    "if no data means a count of zero, add `missing: 0` to the judge's metric; "
+    "if the affected and control groups already differ, choose a comparable control group with judge.control",
 )
 
 CompareGroups: TypeAlias = Callable[[Fault, Sequence[Target]], str]

@@ -41,13 +41,13 @@ class Refusal(Value):
 SPARED = Fix("setting", "choose another target: safety.quorum.spare protects this one", "safety.quorum.spare")
 KEEPS_ALL = Fix(
     "setting",
-    "lower safety.quorum.keep: at its current value, no member of any group may be stopped",
+    "lower safety.quorum.keep: at 100%, no replica may ever be stopped",
     "safety.quorum.keep",
 )
-MISSING = Fix("wait", "wait until all members of the group are ready")
+MISSING = Fix("wait", "wait until all replicas are ready")
 CHANGING = Fix("wait", "wait until the rollout is complete")
-OTHERS_OPEN = Fix("wait", "wait until the other faults in the group have ended")
-WAIT = Fix("wait", "wait until the state of the group is known")
+OTHERS_OPEN = Fix("wait", "wait until the other faults on the workload have ended")
+WAIT = Fix("wait", "wait until the workload's health can be determined")
 
 
 def _matches_nothing(_: object) -> bool:
@@ -155,16 +155,18 @@ class QuorumGuard(Value):
         stops_by = self.stops_by.get(kind)
         stopped = stops_by(scene.fault) if stops_by else self.stops.get(kind)
         if stopped == NOBODY:
-            return self._verdict(f"not applicable: {kind} stops nothing")
+            return self._verdict(f"not applicable: {kind} does not reduce the number of ready replicas")
         if stopped == BLAST_RADIUS:
             return self._check_reach(scene)
         if stopped != TARGET:
-            reason = f"cannot determine which targets {kind} makes unavailable (declared: {stopped or 'nothing'})"
+            reason = (
+                f"cannot determine which targets {kind} makes unavailable (`unavailable` is {stopped or 'not set'})"
+            )
             return self._verdict("", [Refusal(reason, WAIT)])
         spared = self.spared.why(target, scene.health)
         refusals = [Refusal(spared, SPARED)] if spared else []
         if not target.group:
-            return self._verdict("not applicable: the target does not belong to a group", refusals)
+            return self._verdict("not applicable: the target is not part of a group of replicas", refusals)
         if scene.health is None:
             return self._verdict("", [*refusals, Refusal(f"the state of {target.group} is unknown", WAIT)])
         refusals += self._just_begun(scene)
@@ -176,7 +178,7 @@ class QuorumGuard(Value):
     def _check_reach(self, scene: Scene) -> Verdict:
         """Check each group in the blast radius, using its health from ``scene.group_health``."""
         if scene.blast_radius is None or scene.group_health is None:
-            return self._verdict("", [Refusal("the state of the affected groups is unknown", WAIT)])
+            return self._verdict("", [Refusal("the state of the affected workloads is unknown", WAIT)])
         going: dict[str, set[str]] = {}
         refusals = self._just_begun(scene)
         for other in scene.blast_radius:
@@ -187,7 +189,7 @@ class QuorumGuard(Value):
                 refusals.append(Refusal(spared, SPARED))
         for group, members in sorted(going.items()):
             refusals += self._check_group(scene, group, frozenset(members))
-        return self._verdict(f"all {len(going)} affected groups keep enough members available", refusals)
+        return self._verdict(f"all {len(going)} affected workloads would still have enough ready replicas", refusals)
 
     def _check_group(self, scene: Scene, group: str, members: frozenset[str]) -> list[Refusal]:
         health = (scene.group_health or {}).get(group)
@@ -202,8 +204,8 @@ class QuorumGuard(Value):
     def _open_faults(self, scene: Scene, group: str) -> frozenset[str]:
         """Return the IDs of the group's members that active faults have stopped.
 
-        An unknown fault kind is assumed to stop its target. A fault such as a node drain, which stops the workloads
-        that it affects, does not count as stopping its own target.
+        An unknown fault kind is assumed to stop its target. Faults that stop their blast radius instead of their target
+        (such as a node drain) are ignored.
         """
         faults = [
             attempt for attempt in scene.recent if attempt.open and attempt.group == group and attempt.kind != TEST_POD
@@ -212,13 +214,13 @@ class QuorumGuard(Value):
         return frozenset(target for target, what in stopped if what not in (NOBODY, BLAST_RADIUS))
 
     def _just_begun(self, scene: Scene) -> list[Refusal]:
-        """Return a refusal for each fault, such as a node drain, that stops other targets and is still being injected.
+        """Return a refusal for each fault that is still being injected and will stop other targets.
 
-        The groups' health does not reflect such a fault yet.
+        For example, a node drain that has just started is not yet reflected in the workloads' ready counts.
         """
         return [
             Refusal(
-                f"{fault.kind} on {fault.name or fault.target} is just beginning, and its impact is not known yet",
+                f"{fault.kind} on {fault.name or fault.target} is still being injected, so its impact is not known yet",
                 WAIT,
                 Code.FAULT_BEGINNING,
             )
@@ -262,7 +264,7 @@ class QuorumGuard(Value):
             )
             yield Refusal(f"{health.detail}, and {missing} (whole)", MISSING)
         if self.whole and health.moving:
-            yield Refusal(f"the group is changing: {health.moving} (whole)", CHANGING)
+            yield Refusal(f"the workload is not stable: {health.moving} (whole)", CHANGING)
 
     def _size_fix(self, group: _Group, count: MemberCount) -> Fix:
         """Return the fix that would let the group tolerate losing the members that the fault stops."""

@@ -15,7 +15,7 @@ from simian_army.core.text import join_first
 from simian_army.core.values import Value
 
 LISTED = 5
-"""The maximum number of runs, and of groups per run, listed in a reason; the rest are only counted."""
+"""The maximum number of failed runs listed in a denial message. It also limits the groups listed for each run."""
 
 NOT_STOPPED = Verdict("recovery", allowed=True, reason="no failed run is waiting for analysis")
 
@@ -41,10 +41,10 @@ class RecoveryGuard(Value):
         groups = {target.group or target.id for target in harmed}
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
-            reason = f"not applicable: the failed runs awaiting analysis ({len(bad_runs)} in all) affect other groups"
+            reason = f"not applicable: only other workloads have failed runs awaiting analysis ({len(bad_runs)} total)"
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
-        reason = f"{_describe_runs(stopping)}. Check that the workload is healthy before you record the cause"
+        reason = f"{_describe_runs(stopping)}. Check that the workload is healthy before recording why the run failed"
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 
 
@@ -58,4 +58,4 @@ def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)
     run = f"run {attempt.run} ({fault}) failed, and the cause has not been recorded"
-    return f"no new faults in {groups} since {since}, because {run}: {stopped.outcome}"
+    return f"faults in {groups} have been blocked since {since}, because {run}: {stopped.outcome}"

@@ -19,7 +19,7 @@ from simian_army.core.values import Value
 
 NAME, ZONE = "segment", "zone"
 BITS = 53  # a float's precision; more bits could round a position up to 100
-FIX = Fix("setting", "widen the monkey's segment", "monkeys.segment")
+FIX = Fix("setting", "change the monkey's `segment` setting to include the target", "monkeys.segment")
 
 
 class Segment(Value):
@@ -142,7 +142,7 @@ def _check_zones(target: Target, patterns: tuple[str, ...]) -> Verdict:
     segment, zones = f"segment.zones ({', '.join(patterns)})", places_of(target.facts).get("zone")
     if not zones:
         state = "the target's zone is unknown" if zones is None else "the target has no zone"
-        return Verdict(ZONE, allowed=False, reason=f"{state}, so it is not in {segment}", fix=FIX)
+        return Verdict(ZONE, allowed=False, reason=f"{state}, so the target is not in {segment}", fix=FIX)
     outside = [zone for zone in zones if not matches_patterns(zone, patterns)]
     if outside:
         return Verdict(ZONE, allowed=False, reason=f"zone {', '.join(outside)} is not in {segment}", fix=FIX)

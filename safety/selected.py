@@ -26,8 +26,8 @@ NAMESPACE = "Namespace"
 class SelectQueries(Value):
     """The parts of a ``select`` that this guard checks.
 
-    These are queries on annotations and on namespace labels, a minimum age, and case-insensitive patterns for the kind
-    of the top-level owner (``none`` for a target without an owner).
+    ``annotations`` and ``namespace_labels`` use label selector syntax. ``owners`` holds case-insensitive patterns for
+    the kind of the target's top-level owner, where ``none`` matches a target without an owner.
     """
 
     annotations: str = ""
@@ -70,23 +70,25 @@ class SelectGuard(Value):
 def _exclusion(queries: SelectQueries, target: Target, now: datetime) -> str:
     """Explain why the target is excluded, or return an empty string if it is selected."""
     if queries.annotations and (found := _mismatch(queries.annotations, target.labels, annotations=True)):
-        return f"its annotations do not match {queries.annotations} (select.annotations): {found}"
+        return f"the target's annotations do not match {queries.annotations} (select.annotations): {found}"
     if queries.namespace_labels and (reason := _namespace_exclusion(queries.namespace_labels, target)):
         return reason
     if queries.owners and not _owner_matches(_owner(target), queries.owners):
-        return f"its top-level owner is {_owner(target)}, but select.owners is {', '.join(queries.owners)}"
+        return f"the target's top-level owner is {_owner(target)}, but select.owners is {', '.join(queries.owners)}"
     if queries.min_age <= ZERO:  # return early, so that clock skew cannot exclude a brand-new target
         return ""
     if target.created is None:
-        return f"its age is unknown, and select.min_age is {span(queries.min_age)}"
+        return f"the target's age is unknown, and select.min_age is {span(queries.min_age)}"
     old = now - target.created
-    return f"it is {age(old)} old, and select.min_age is {span(queries.min_age)}" if old < queries.min_age else ""
+    return (
+        f"the target is {age(old)} old, and select.min_age is {span(queries.min_age)}" if old < queries.min_age else ""
+    )
 
 
 def _namespace_exclusion(query: str, target: Target) -> str:
     level = next((level for level in reversed(target.levels) if level.kind == NAMESPACE), None)
     if level is None:
-        return f"it is not namespaced, but select.namespace_labels is {query}"
+        return f"the target is not namespaced, but select.namespace_labels is {query}"
     if level.labels is None:
         return f"the labels of namespace {level.name} cannot be read, and select.namespace_labels is {query}"
     if found := _mismatch(query, level.labels):

@@ -15,9 +15,12 @@ from simian_army.core.text import maybe_quoted
 from simian_army.core.values import Value
 
 KEYS = (annotation_key(SPARE_ON), SPARE_ON)
-"""The keys that list excluded dates: an annotation, or a label or AWS tag. Both are safe: they only forbid faults."""
+"""The keys under which a target lists its excluded dates: one for the annotation, and one for the label or AWS tag.
 
-NOT_SPARED = Verdict("spare-on", allowed=True, reason=f"no affected target has {SPARE_ON}")
+Accepting either form is safe, because the value can only deny faults.
+"""
+
+NOT_SPARED = Verdict("spare-on", allowed=True, reason=f"{SPARE_ON} is not set on any affected target")
 
 
 class SpareOnGuard(Value):
@@ -57,7 +60,7 @@ class SpareOnGuard(Value):
         while end in days:
             end += timedelta(days=1)
         until = f"{end:%a %Y-%m-%d} 00:00"
-        reason = f"{written} excludes the target today, until {until} {self.zone}"
+        reason = f"{written} excludes the target from faults until {until} {self.zone}"
         fix = Fix("wait", f"wait until {until}", until=self._beginning(end))
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 

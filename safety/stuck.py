@@ -14,7 +14,7 @@ from simian_army.core.values import Value
 from simian_army.safety.budget import in_group
 
 LISTED = 5
-"""The maximum number of faults listed in a reason; the rest are only counted."""
+"""The maximum number of faults listed in a denial message; the rest are only counted."""
 
 NONE_STUCK = Verdict("stuck", allowed=True, reason="all earlier faults were reverted")
 
@@ -42,14 +42,14 @@ class StuckGuard(Value):
         if len(stuck) >= self.most:
             reason = (
                 f"{len(stuck)} faults could not be reverted, "
-                f"and no new faults start in the fleet once {self.most} are stuck (max_stuck)"
+                f"so all new faults are blocked (safety.max_stuck is {self.most})"
             )
             return self._denied(f"{reason}: {_describe(stuck)}", stuck[0], final=True)
         same_kind = [attempt for attempt in stuck if attempt.kind in ("", scene.fault.kind)]
         same_group = [attempt for attempt in in_group(scene, stuck) if attempt not in same_kind]
         related = [*same_kind, *same_group]
         if not related:
-            reason = f"not applicable: the stuck faults are of other kinds and in other groups: {_describe(stuck)}"
+            reason = f"not applicable: no stuck fault has the same kind or target group as this one: {_describe(stuck)}"
             return Verdict(self.name, allowed=True, reason=reason)
         return self._denied(_describe(related), related[0], final=False)
 

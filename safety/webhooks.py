@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.webhooks import WebhookServices
 
 LISTED = 10
-"""The maximum number of pods listed in a reason; the rest are only counted."""
+"""The maximum number of pods listed in a denial message; the rest are only counted."""
 
 TEMPLATE = "PodTemplate"
 """The entry in a workload's ``levels`` that holds its pod template's labels."""
@@ -76,7 +76,7 @@ class WebhooksGuard(Value):
             if not selector:
                 continue
             if labels is None:
-                yield f"the pods of {service} may need {target}"
+                yield f"the pods behind {service} may depend on {target}"
             elif selector.items() <= labels.items():
                 yield f"{target} belongs to {service}"
 

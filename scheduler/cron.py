@@ -46,8 +46,7 @@ class Cron(Value):
             )
         if fields[2] != "*" and fields[4] != "*":
             raise ValueError(
-                f"{quoted(text)} has both a day of the month and a weekday, which cron implementations combine "
-                "differently: set only one of the two"
+                f"{quoted(text)} sets both a day of the month and a weekday, which is ambiguous: set one of them to *"
             )
         return cls(
             _parse_field(fields[0], "minute", range(60)),
@@ -73,7 +72,7 @@ def _parse_part(part: str, name: str, allowed: range) -> range | list[int]:
     values, slash, step_text = part.partition("/")
     step = whole_number(step_text) if slash else 1
     if not step:
-        raise ValueError(f"{name} {quoted(part)}: the step after / must be a whole number of at least 1")
+        raise ValueError(f"{name} {quoted(part)}: the step after / must be a positive integer")
     if values == "*":
         return allowed[::step]
     first_text, dash, last_text = values.partition("-")
@@ -82,7 +81,7 @@ def _parse_part(part: str, name: str, allowed: range) -> range | list[int]:
     if name == "weekday" and last < first:  # a range that wraps around, such as sat-mon
         return [day % 7 for day in range(first, last + 8, step)]
     if last < first:
-        raise ValueError(f"{name} {quoted(part)} ends before it begins")
+        raise ValueError(f"{name} range {quoted(part)} ends before it starts")
     return range(first, last + 1, step)
 
 

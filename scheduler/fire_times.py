@@ -18,7 +18,7 @@ from simian_army.scheduler.windows import DailyWindow
 from simian_army.scheduler.working_days import WorkingWeek
 
 FIRST_DAY = date(2024, 1, 1)
-"""The Monday from which multi-day periods are counted, so that all processes agree on them."""
+"""A fixed Monday that anchors schedules such as ``every: 3d``, so that all processes choose the same days."""
 MAX_DAYS_WITHOUT_FIRE = 2930  # 29 February may be eight years away
 
 
@@ -105,7 +105,10 @@ class CronSchedule(Value):
 
 
 class MtbfSchedule(Value):
-    """Fires once every ``mean`` on average: at most once per working day, at a random minute within the window."""
+    """A random schedule in which ``mean`` is the mean time between failures (MTBF).
+
+    It fires at most once per working day, at a random minute within the ``between`` window.
+    """
 
     mean: timedelta
     between: DailyWindow
@@ -116,7 +119,7 @@ class MtbfSchedule(Value):
         if self.mean < DAY:
             raise ValueError("`mtbf` must be at least 1d; to run more often, use `every`")
         if self.between.over_midnight:
-            raise ValueError("with `mtbf`, the window must not cross midnight")
+            raise ValueError("the `between` window must not cross midnight when `mtbf` is set")
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         if not self.is_working_day(day) or rng.random() >= DAY / self.mean:

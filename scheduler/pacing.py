@@ -27,18 +27,22 @@ from simian_army.scheduler.local_time import DAY
 from simian_army.scheduler.working_days import WorkingWeek
 
 GUARD = "pace"
-"""The guard name under which the ledger counts groups that were skipped because they were not due."""
+"""The guard name that is recorded in the ledger when a group is skipped because it is not due for a fault."""
 SAMPLE_DAYS = 2520
-"""The number of days sampled to find how often a monkey runs. It is divisible by every number from 1 to 10."""
+"""The number of days sampled to find how often a monkey runs.
+
+2520 is divisible by 1 to 10, so the sample holds a whole number of cycles for any period of up to 10 days.
+"""
 HALVINGS = 30  # bisection steps when solving for a probability
 TOLERANCE = 0.02  # holidays may lengthen the mean gap by this fraction
 
 
 class Turn(Value):
-    """A scheduled run's position among its monkey's runs on that day: number ``index`` (from 0) out of ``count``.
+    """A run's position in its monkey's schedule for the day.
 
-    ``no_working_day`` is empty on a working day. Otherwise it holds a message saying that the day is not a working day,
-    or that the day's status could not be determined.
+    - ``index``: the zero-based position of this run.
+    - ``count``: the number of runs scheduled on that day.
+    - ``no_working_day``: the reason why the day does not count as a working day; empty on a working day.
     """
 
     run: Run
@@ -106,7 +110,7 @@ class Pacing(Value):
         shortest_mean = firing_days.mean_gap(1.0, pace.least)
         if shortest_mean > pace.mean * (1 + TOLERANCE):
             return (
-                f"with this schedule and `min`, a group can receive a fault "
+                f"given the monkey's schedule and the minimum gap (`min`), a group can receive a fault "
                 f"at most once every {shortest_mean:.3g} {days}"
             )
         return ""

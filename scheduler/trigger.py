@@ -31,7 +31,7 @@ A backward clock jump larger than this also causes all runs to be rescheduled.
 SOON = timedelta(seconds=6)
 """How long before a scheduled run the ``soon`` callback is called."""
 PAUSE = timedelta(seconds=0.3)
-"""The minimum delay between a run's start and the ``soon`` callback for the next run, so that they do not compete."""
+"""The minimum delay before the ``soon`` callback, so that it does not slow down a run that has just started."""
 EARLY = timedelta(milliseconds=50)  # how early a job may start and still count as due
 HEARTBEAT_INTERVAL = 1.0  # seconds
 
@@ -164,7 +164,7 @@ class MonkeyTrigger(Struct):
             is_late = delay > MAX_DELAY
             self._plan_next(monkey, from_now=is_late)
         if is_late:
-            reason = f"missed by {delay.total_seconds():.0f} s; a missed run is skipped, not started late"
+            reason = f"the scheduled time was missed by {delay.total_seconds():.0f} s, so the run was skipped"
             self.callbacks.missed(monkey, fire_time, reason)
             return
         with self._lock:

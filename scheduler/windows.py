@@ -93,9 +93,7 @@ class DailyWindow(Value):
                 f"{quoted(text)} is not a valid daily window: use HH:MM-HH:MM, for example 17:00-09:00"
             ) from error
         if window.start == window.end:
-            raise ValueError(
-                f"{quoted(text)} is empty, because it ends when it starts; to cover the whole day, omit the window"
-            )
+            raise ValueError(f"{quoted(text)} has the same start and end time; to cover the whole day, omit the window")
         return window
 
     @property
@@ -140,7 +138,7 @@ class DateRange(Value):
                 f"use a value such as 2026-12-24 or 2026-12-20..2027-01-06{hint}"
             ) from error
         if dates.last < dates.first:
-            raise ValueError(f"{quoted(text)} ends before it begins")
+            raise ValueError(f"the date range {quoted(text)} ends before it starts")
         return dates
 
     def __str__(self) -> str:

@@ -51,7 +51,9 @@ class Rate(Value):
             return cls(int(per_day), DAY)
         days = ceil(1 / per_day)
         if days > MAX_DAYS:
-            raise ValueError(f"{quoted(value)} is less than one fault every {MAX_DAYS} days: use 0 for no faults")
+            raise ValueError(
+                f"{quoted(value)} is below the minimum rate of one fault every {MAX_DAYS} days; to allow none, use 0"
+            )
         return cls(1, days * DAY)
 
 
@@ -82,7 +84,9 @@ class WorkingDays(Value):
             return None
         count = int(match[1])
         if not 1 <= count <= MAX_WORKING_DAYS:
-            raise ValueError(f"{quoted(text)} is not between 1 and {MAX_WORKING_DAYS} working days; for no gap, use 0s")
+            raise ValueError(
+                f"{quoted(text)} is not between 1 and {MAX_WORKING_DAYS} working days; use 0s for no cooldown"
+            )
         return cls(count)
 
     def __str__(self) -> str:
@@ -90,9 +94,10 @@ class WorkingDays(Value):
 
 
 class WholeDays(Value):
-    """A gap between faults that ends at the start of the ``count``-th day after the day on which it began.
+    """A minimum gap between faults, measured in whole days and ending at midnight.
 
-    If ``working`` is true, only working days are counted.
+    For example, with a ``count`` of 2, a fault at any time on Monday blocks further faults until 00:00 on Wednesday. If
+    ``working`` is true, only working days are counted.
     """
 
     count: int

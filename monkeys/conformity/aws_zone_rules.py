@@ -32,7 +32,7 @@ def check_spread(target: Target) -> Problem | None:
             else "check the group's scaling activities for failed launches"
         )
     return Problem(
-        f"{most} of its {total} instances in service are in {zone}, and would be lost if that zone failed; {advice}"
+        f"{most} of the group's {total} in-service instances are in {zone} and would be lost in a zone outage; {advice}"
     )
 
 
@@ -42,7 +42,7 @@ def check_zonal_shift(target: Target) -> Problem | None:
     if not has_opted_in or len(_listed(target, "AvailabilityZones")) < 2 or target.facts.get(_ENABLED):
         return None
     return Problem(
-        "zonal shift is not enabled, so the group cannot move away from an impaired zone, "
+        "zonal shift is not enabled, so the group cannot shift away from an impaired zone, "
         "and zone-shift faults are denied; enable zonal shift for the group",
         aws(ENABLE_GROUP_SHIFT, target.scope.partition("/")[2], target.name),
     )

@@ -31,7 +31,7 @@ def rules_of_configuration(validations: object, taken: Collection[str] = ()) -> 
     names = set(taken)
     for number, rule in enumerate(rules):
         if rule.name in names:
-            raise ParameterError(f"validations[{number}].name", f"another rule is named {rule.name}", "rename this one")
+            raise ParameterError(f"validations[{number}].name", f"duplicate rule name {rule.name}", "use a unique name")
         names.add(rule.name)
     return rules
 
@@ -53,7 +53,7 @@ def _call(function: Callable[..., Any]) -> Callable[[Target], Problem | None]:
         try:
             problem = function(found)
         except Exception as error:  # noqa: BLE001 - a third-party function may raise anything
-            return Problem(f"the rule failed: {type(error).__name__}: {error}; fix the rule, or uninstall its package")
+            return Problem(f"the rule raised {type(error).__name__}: {error}; fix the rule, or uninstall its package")
         return Problem(str(problem)) if problem else None
 
     return check

@@ -28,8 +28,8 @@ def check_parameters(target: Target) -> Problem | None:
     if not waiting:
         return None
     return Problem(
-        f"parameter changes are waiting for a restart of {', '.join(waiting)}, so a failover may apply them; reboot "
-        "at a convenient time, or roll back the changes"
+        f"parameter changes are pending a reboot of {', '.join(waiting)}, so a failover may apply them unexpectedly; "
+        "reboot at a convenient time, or roll back the changes"
     )
 
 
@@ -72,7 +72,7 @@ RULES = (
     Rule(
         "cache-standby",
         "warning",
-        "No replica takes over, so losing a primary causes an outage.",
+        "The cache has no automatic failover, so losing a primary causes an outage.",
         check_cache_standby,
         kinds=("cache",),
         platform="aws",

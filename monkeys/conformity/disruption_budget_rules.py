@@ -14,7 +14,7 @@ BLOCKED_DRAIN = "blocked-drain"
 """The name of the rule that reports budgets that allow no evictions."""
 
 POD_QUERY = "selects"
-"""The fact that holds the label selector for a workload's pods."""
+"""The key in ``Target.facts`` that holds the label selector for a workload's pods."""
 
 
 def check_budget(target: Target) -> Problem | None:
@@ -25,8 +25,8 @@ def check_budget(target: Target) -> Problem | None:
     selects = target.facts.get(POD_QUERY)
     create = "create poddisruptionbudget {} -n {} --selector={} --max-unavailable=1"
     return Problem(
-        f"no PodDisruptionBudget selects its pods, so a drain may evict all {count} at the same time; create a "
-        "budget in the same namespace with spec.maxUnavailable: 1 and a spec.selector that matches the pods' labels",
+        f"no PodDisruptionBudget selects the workload's pods, so a drain may evict all {count} at the same time; "
+        "create a budget in the same namespace with spec.maxUnavailable: 1 and a spec.selector that matches the pods",
         kubectl(create, target.name, target.scope, selects) if isinstance(selects, str) else "",
     )
 
@@ -50,7 +50,7 @@ def _blocking_budget(target: Target, budget: BudgetStatus) -> Problem:
     if budget.min_available is None:
         asks = f"spec.maxUnavailable: {budget.max_unavailable}"
     found = (
-        f"PodDisruptionBudget {budget.name} allows no evictions, even if all pods are healthy ({asks}), so a drain "
+        f"PodDisruptionBudget {budget.name} ({asks}) allows no evictions even when all pods are healthy, so a drain "
         "never completes"
     )
     if budget.expected_pods == 1:  # evicting the only pod causes an outage, so the block may be intentional
@@ -66,16 +66,16 @@ def _blocking_budget(target: Target, budget: BudgetStatus) -> Problem:
 def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem:
     """Report overlapping budgets, and suggest deleting all but the one that selects the most pods.
 
-    The command is offered only if the other budgets select no more pods than this workload has.
+    The delete command is omitted if it would remove a budget that may also protect other workloads.
     """
     *others, _ = sorted(budgets, key=lambda budget: budget.expected_pods or 0)
     replicas = replicas_of(target) or 0
     own = all(0 < (budget.expected_pods or 0) <= replicas for budget in others)
     names = [budget.name for budget in others]
     return Problem(
-        f"the PodDisruptionBudgets {' and '.join(budget.name for budget in budgets)} select the same pods, and the "
-        "eviction API refuses to evict a pod that has more than one budget, so a drain never completes; delete all "
-        "but one, or change spec.selector to exclude these pods",
+        f"the PodDisruptionBudgets {' and '.join(budget.name for budget in budgets)} select the same pods, so a drain "
+        "never completes (a pod with more than one budget cannot be evicted); delete all but one of the "
+        "budgets, or change spec.selector to exclude these pods",
         kubectl("delete poddisruptionbudget {} -n {}", names, target.scope) if own else "",
     )
 

@@ -18,7 +18,7 @@ def check_tasks(target: Target) -> Problem | None:
     if isinstance(most, int) and most < 200:  # this may be deliberate, to prevent two tasks from running at once
         return Problem(
             f"{found}; run at least 2 tasks if the application supports that "
-            "(the service's deployment configuration currently avoids running two tasks at once)"
+            "(maximumPercent is below 200, which suggests that only one task should run at a time)"
         )
     cluster, _, name = target.name.partition("/")
     update = "ecs update-service --cluster {} --service {} --desired-count 2 --region {}"
@@ -55,5 +55,7 @@ RULES = (
     _service(
         "service-one-subnet", "warning", "All tasks are in one zone, so a zone outage takes them all down.", check_zones
     ),
-    _service("service-launches", "error", "Lost tasks are not replaced.", check_launches),
+    _service(
+        "service-launches", "error", "The last deployment failed, so lost tasks are not replaced.", check_launches
+    ),
 )

@@ -25,7 +25,7 @@ MARK = "simian-army/exempt"
 PREFIX = f"{MARK}."
 ANNOTATIONS = "metadata.annotations"
 TEMPLATE_ANNOTATIONS = "spec.template.metadata.annotations"
-"""The facts that hold the annotations of a workload and of its pod template."""
+"""The keys in ``Target.facts`` that hold the annotations of a workload and of its pod template."""
 
 EXEMPTION = "exemption"
 """The rule name used for findings about invalid exemptions."""
@@ -59,7 +59,9 @@ def apply_exemptions(finding: Finding, exemptions: Iterable[Exemption]) -> Findi
         return finding
     last = max(matching, key=lambda exemption: exemption.until)
     if str(finding.target.facts.get(TODAY)) > last.until.isoformat():
-        return replace(finding, detail=f"{finding.detail}; its exemption expired on {last.until} ({last.reason})")
+        return replace(
+            finding, detail=f"{finding.detail}; the exemption from this rule expired on {last.until} ({last.reason})"
+        )
     detail = f"exempt until {last.until}: {last.reason}"
     return replace(finding, severity="info", state="exempt", detail=detail, remedy="")
 
@@ -104,7 +106,7 @@ def exemptions_on_namespaces(targets: Iterable[Target]) -> Iterator[Finding]:
         for key in sorted(filter(_is_exemption, texts)):
             detail = (
                 f"{maybe_quoted(key)} has no effect on a namespace; set it on each workload, or add an entry for "
-                f"{target.scope}/* to the monkey's exemptions"
+                f"{target.scope}/* to the conformity monkey's exemptions"
             )
             yield Finding(MONKEY, place, EXEMPTION, "warning", detail, parts=(f"{ANNOTATIONS}.{key}",))
 
@@ -134,7 +136,7 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
     if unknown := next((name for name in entry if name not in KEYS), None):
         raise ParameterError(f"{key}.{unknown}", "unknown key", suggest_or_list(str(unknown), KEYS))
     if entry.get("rule") not in rules:
-        raise ParameterError(f"{key}.rule", f"there is no rule {entry.get('rule')}", _closest(entry.get("rule"), rules))
+        raise ParameterError(f"{key}.rule", f"unknown rule {entry.get('rule')}", _closest(entry.get("rule"), rules))
     if not str(entry.get("reason") or "").strip():
         raise ParameterError(f"{key}.reason", "the reason is missing", "explain why the exemption is needed")
     targets = entry.get("targets", ["*"])
@@ -166,19 +168,19 @@ def _parse(key: str, text: str, rules: Collection[str]) -> Exemption:
     if rule in ("", key):
         raise ValueError(f"the rule name is missing; use {PREFIX}RULE, such as {PREFIX}replicas")
     if rule not in rules:
-        raise ValueError(f"there is no rule {maybe_quoted(rule)}; {_closest(rule, rules)}")
+        raise ValueError(f"unknown rule {maybe_quoted(rule)}; {_closest(rule, rules)}")
     check_length(text)
     found = _UNTIL.search(text)
     if found is None:
-        raise ValueError(f"{quoted(text)} has no expiry date; use {EXAMPLE}")
+        raise ValueError(f"{quoted(text)} has no expiry date; use the format '{EXAMPLE}'")
     try:
         until = date.fromisoformat(found[1])
     except ValueError as error:
-        raise ValueError(f"{found[1]} is not a valid date; use {EXAMPLE}") from error
+        raise ValueError(f"{found[1]} is not a valid date; use the format '{EXAMPLE}'") from error
     before, after = text[: found.start()].rstrip(f"{_SEPARATORS}("), text[found.end() :].lstrip(f"{_SEPARATORS})")
     reason = f"{before} {after}".strip()
     if not reason:
-        raise ValueError(f"the reason is missing; use {EXAMPLE}")
+        raise ValueError(f"the reason is missing; use the format '{EXAMPLE}'")
     return Exemption(rule, reason, until)
 
 

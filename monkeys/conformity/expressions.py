@@ -31,18 +31,18 @@ NAMES = (
 )
 """The known function names, used to suggest corrections for a misspelled one."""
 
-ONLY_THE_OBJECT = f"the only variable is {OBJECT}, which holds the manifest"
+ONLY_THE_OBJECT = f"the only available variable is `{OBJECT}`, which holds the manifest"
 WITH_TWO_VARIABLES = ("all", "exists", "existsOne", "transformList", "transformMap", "transformMapEntry")
 LIMITS = {
-    "variables": f"use [VALUE].all(NAME, EXPRESSION); {ONLY_THE_OBJECT}",
+    "variables": f"to bind a value to a name, use [VALUE].all(NAME, EXPRESSION); {ONLY_THE_OBJECT}",
     **dict.fromkeys(WITH_TWO_VARIABLES, "use the one-variable form, as in list.all(item, ...) or map.all(key, ...)"),
     **dict.fromkeys(("find", "findAll"), "use matches()"),
     **dict.fromkeys(
         ("url", "isURL", "ip", "isIP", "cidr", "isCIDR", "semver", "isSemver"),
-        "only the list and quantity libraries of Kubernetes CEL are supported",
+        "the only supported Kubernetes CEL libraries are list and quantity",
     ),
 }
-"""Features that admission policies support but rules do not, each with a suggested alternative."""
+"""Hints to show when a custom rule uses a CEL feature that works in admission policies but is not supported here."""
 
 IN_A_LIST = "contains() works on strings; for a list, use VALUE in LIST"
 
@@ -56,10 +56,9 @@ _UNDECLARED = re.compile(r"undeclared reference to '([^']+)'")
 _COMPARED_NUMBERS = re.compile(
     r"found no matching overload for '_(?:[<>]=?|[!=]=)_' applied to '\((?:int|uint|double), (?:int|uint|double)\)'"
 )
-"""Matches the error for a mixed-type comparison, such as 2 > 1.5, which Kubernetes allows but Google's compiler
-rejects.
+"""Matches the CEL compiler's error for a comparison of different numeric types, such as 2 > 1.5.
 
-Expressions with only these errors are compiled without type checking.
+Kubernetes allows such comparisons, so an expression with no other errors is recompiled without type checking.
 """
 
 _STATUS = re.compile(r"^[A-Z_]+: ")
@@ -88,7 +87,7 @@ def compile_expression(key: str, expression: object) -> Callable[[Json], str | N
         program = _ENVIRONMENT.compile(expression, disable_check=True)
     result = program.return_type().name()
     if result not in {"BOOL", "DYN"}:
-        raise ParameterError(key, f"the result is {result.lower()}, not true or false", "add a comparison")
+        raise ParameterError(key, f"the expression must evaluate to a bool, not {result.lower()}", "add a comparison")
     return lambda manifest: _evaluate(program, manifest)
 
 
@@ -101,11 +100,11 @@ def _evaluate(program: Any, manifest: Json) -> str | None:
     if kind == "BOOL":
         return None if value else ""
     if kind != "ERROR":
-        return f"the result is {kind.lower()}, not true or false"
+        return f"the expression must evaluate to a bool, not {kind.lower()}"
     problem = _STATUS.sub("", str(value).splitlines()[0], count=1)
-    missing = problem.partition('Key not found in map : "')[2]
+    missing = problem.partition('Key not found in map : "')[2]  # the CEL library's exact wording
     if missing:  # an admission policy also rejects the object in this case
-        return f"the object has no {missing[:-1]}; guard optional fields with has()"
+        return f"the object has no field {missing[:-1]}; guard optional fields with has()"
     hint = f"; {IN_A_LIST}" if "(list).contains(" in problem else ""
     return f"cannot be evaluated: {problem}{hint}"
 
@@ -126,7 +125,7 @@ def _explain(key: str, expression: str, mistakes: Sequence[tuple[int, int, str]]
         return ParameterError(key, f"{_place(expression, line, start + 1)}: {problem[0]}", problem[1])
     hint = LIMITS.get(name) or (suggest(name, NAMES) if is_function else ONLY_THE_OBJECT)
     more = " with two variables" if name in WITH_TWO_VARIABLES else ""
-    return ParameterError(key, f"{_place(expression, line, start + 1)}: there is no {name}{more}", hint)
+    return ParameterError(key, f"{_place(expression, line, start + 1)}: `{name}`{more} is not defined", hint)
 
 
 def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
@@ -134,8 +133,8 @@ def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
     if called := _IN_FAMILY.match(text, start):
         family = sorted({known for known in NAMES if known.startswith(f"{called[1]}.")})
         if called[0] in family:
-            return f"{called[0]} does not accept these arguments", "if there are several numbers, pass them as a list"
-        return f"there is no {called[0]}", f"available: {', '.join(family)}"
+            return f"{called[0]} does not accept these arguments", "to pass more than two numbers, use a list"
+        return f"unknown function {called[0]}", f"available: {', '.join(family)}"
     if name in NAMES and text.startswith("(", start + len(name)):
         is_method = text.endswith(".", 0, start)
         return f"{name} is called incorrectly", f"use {name}(VALUE)" if is_method else f"use VALUE.{name}()"

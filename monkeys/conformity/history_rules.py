@@ -29,8 +29,8 @@ def check_last_fault(target: Target) -> Problem | None:
     for fault in history.faults if history else ():
         if fault.outcome == "bad" and fault.kind not in clean:
             return Problem(
-                f"the workload failed its last test, and no {fault.kind} test has passed since: "
-                f"{describe_fault(fault)}; find the cause, fix it, and repeat the fault",
+                f"the workload failed a test ({describe_fault(fault)}), and no {fault.kind} test has passed since; "
+                "fix the cause and inject the fault again",
                 simian("report {}", fault.run),
             )
         if fault.outcome == "clean":
@@ -58,8 +58,8 @@ def _compare(kind: str, faults: Sequence[PastFault]) -> Problem | None:
     if len(before) < BEFORE or min(latest) < max(SLOWER * median(before), median(before) + SECONDS):
         return None
     return Problem(
-        f"the workload recovers from {kind} in {median(latest):.0f} s, compared with {median(before):.0f} s before "
-        f"(medians of the last {LATEST} faults and of the {len(before)} before them); check what has changed",
+        f"the median recovery time from {kind} rose from {median(before):.0f} s to {median(latest):.0f} s "
+        f"(the last {LATEST} faults compared with the previous {len(before)}); review recent changes to the workload",
         simian("report {}", faults[0].run),
     )
 
@@ -71,19 +71,19 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         ValueError: ``untested_days`` is not an integer from 1 to ``HISTORY_DAYS``.
     """
     if type(untested_days) is not int or not 1 <= untested_days <= HISTORY_DAYS:
-        raise ValueError(f"untested_days: {untested_days!r} is not a number of days from 1 to {HISTORY_DAYS}")
+        raise ValueError(f"untested_days: {untested_days!r} is not an integer from 1 to {HISTORY_DAYS}")
 
     def check_untested(target: Target) -> Problem | None:
-        """Report an opted-in workload that has not passed a fault in the last `untested_days` days."""
+        """Report an opted-in workload that has not passed a test in the last `untested_days` days."""
         history = history_of(target.facts)
         if history is None or not history.opted_in or history.days is None or history.days < untested_days:
             return None
         clean = next((fault for fault in history.faults if fault.outcome == "clean"), None)
         if clean and clean.days < untested_days:
             return None
-        last = f"the last pass was {describe_fault(clean)}" if clean else f"no pass in the last {HISTORY_DAYS} days"
+        last = f"last passed: {describe_fault(clean)}" if clean else f"none passed in {HISTORY_DAYS} days of history"
         return Problem(
-            f"the workload has opted in to faults, but no test has passed for {untested_days} days ({last}); "
+            f"the workload has opted in to faults, but has not passed a test in {untested_days} days ({last}); "
             "inject a fault to test the workload",
             command_for(target, history, *history.commands),
         )
@@ -93,7 +93,7 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         rule(
             "last-fault",
             "error",
-            "The workload failed its last test, and no later test shows that it is fixed.",
+            "The workload failed a test and has not passed a test of the same kind since.",
             check_last_fault,
         ),
         rule(

@@ -17,7 +17,7 @@ POD_RESOURCES = "spec.template.spec.resources"
 PROBE_KINDS = ("httpGet", "tcpSocket", "grpc", "exec")
 REQUIRED = frozenset({"cpu", "memory"})
 PLACEHOLDERS = {"cpu": "CPU", "memory": "MEMORY"}
-"""Placeholders in the command that adds missing requests, since only the owner knows what the containers need."""
+"""Placeholders for the resource requests in the suggested command. The workload's owner fills in the values."""
 
 
 def check_replicas(target: Target) -> Problem | None:
@@ -27,12 +27,12 @@ def check_replicas(target: Target) -> Problem | None:
     advice = more_pods(target, 2)
     if autoscalers_of(target.facts):
         return Problem(
-            f"the autoscaler may scale down to one pod, and then any fault causes an outage; {advice.detail}",
+            f"the autoscaler may scale down to one pod, at which point any fault causes an outage; {advice.detail}",
             advice.remedy,
         )
     return Problem(
         f"the workload has one pod, so any fault causes an outage; {advice.detail} or more if several pods can "
-        "run concurrently; for a singleton, such as most databases, set the annotation "
+        "run concurrently; to exempt a singleton such as a database, set the annotation "
         f"{PREFIX}replicas: 'REASON, until YYYY-MM-DD'",
         advice.remedy,
         ("spec.replicas",),
@@ -55,7 +55,7 @@ def check_readiness(target: Target) -> Problem | None:
     found = f"no readiness probe on container{'s' * (len(without) > 1)} {', '.join(map(_name, without))}"
     if services == []:
         why = "no Service sends requests to the pods, so a probe only helps with rollouts and drains"
-        return Problem(f"{found}; {why}: set readinessProbe on {where} if startup is slow", "", parts, "info")
+        return Problem(f"{found}; {why}; set readinessProbe on {where} if startup is slow", "", parts, "info")
     probes = [
         {"name": _name(container), "readinessProbe": {"tcpSocket": {"port": port}}}
         for container in without
@@ -69,7 +69,7 @@ def check_readiness(target: Target) -> Problem | None:
 
 
 def check_liveness(target: Target) -> Problem | None:
-    """Report liveness probes that match the readiness probe and fail at least as early.
+    """Report liveness probes that run the same check as the readiness probe and fail just as soon, or sooner.
 
     Kubernetes recommends using the same endpoint with a higher failureThreshold, so that a pod is taken out of service
     before it is restarted.

@@ -47,15 +47,15 @@ class ConformityMonkey:
 
     - ``simian-army/opt-out`` with any value but ``false``, at any of these levels, skips the workload.
     - ``simian-army/conformity: disabled`` skips the workload, and ``simian-army/conformity.<rule>: disabled`` skips one
-      rule. Only the nearest level that has one of these two labels counts.
+      rule. If several levels set these labels, the level closest to the pod takes precedence.
 
-    Unreadable labels do not disable any rule, because a report is harmless.
+    If labels cannot be read, the rules still apply, because reporting a finding is harmless.
 
     Args:
         rules: the rules to check in addition to `validations`; all by default.
         validations: custom rules: `name`, `expression` (CEL over `object`), `message`, `severity`, `kinds`.
         exemptions: exemptions from rules for some targets: `rule`, `targets`, `reason`, `until`.
-        max_age: days after which an AWS instance is reported as old; 0 for never.
+        max_age: days after which an AWS instance is reported as old; 0 disables the check.
         tags: tags that every AWS instance must have.
         security_groups: security groups, by id or name, that every AWS instance must be in.
         untested_days: the rule `untested` reports workloads that have not passed a test for this many days.

@@ -77,15 +77,15 @@ def _check_one(target: Target, place: str) -> Problem | None:
     if spread is None or len(spread.pods[spread.fullest]) < len(spread.ready):
         return None
     others = f"{spread.others} other {place}{'s are' if spread.others > 1 else ' is'} available"
-    return _spread_evenly(target, place, f"its {len(spread.ready)} ready pods all run {_in(spread)}, although {others}")
+    return _spread_evenly(target, place, f"all {len(spread.ready)} ready pods run {_in(spread)}, although {others}")
 
 
 def _check_loss(target: Target, place: str) -> Problem | None:
-    """Apply the quorum guard's calculation to a fault that stops every pod in the node or zone with the most pods.
+    """Report a workload that would fail the quorum guard's check after losing the node or zone with the most pods.
 
-    Disruption budgets and autoscalers are considered only if the pods could be spread more evenly. With an even spread
-    they would cause false findings, because budgets also limit the rate of disruption, and an autoscaler at its minimum
-    never has headroom.
+    Disruption budgets and autoscalers are considered only if the pods could be spread more evenly. Otherwise they
+    would cause false positives: a budget may only be meant to pace evictions, and an autoscaler at its minimum never
+    has spare pods.
     """
     spread, limits = _spread(target.facts, place), limits_of(target.facts)
     if spread is None or limits is None:
@@ -98,7 +98,7 @@ def _check_loss(target: Target, place: str) -> Problem | None:
     if not reasons:
         return None
     found = (
-        f"{len(lost)} of {ready} ready pods run {_in(spread)}, so losing that {place} leaves too few pods: "
+        f"{len(lost)} of {ready} ready pods run {_in(spread)}, so losing that {place} would leave too few pods: "
         f"{'; '.join(reasons)}"
     )
     if spread.is_uneven:
@@ -142,7 +142,7 @@ RULES = (
     Rule(
         "node-loss",
         "warning",
-        "The loss of one node leaves too few pods.",
+        "Losing one node would leave too few ready pods.",
         check_node_loss,
         facts=(*SPREAD_FACTS, LIMITS, *SCALING),
         unless=("one-node",),
@@ -151,7 +151,7 @@ RULES = (
     Rule(
         "zone-loss",
         "warning",
-        "The loss of one zone leaves too few pods.",
+        "Losing one zone would leave too few ready pods.",
         check_zone_loss,
         facts=(*SPREAD_FACTS, LIMITS, *SCALING),
         unless=("one-zone",),

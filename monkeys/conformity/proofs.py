@@ -12,13 +12,19 @@ from simian_army.monkeys.conformity.rule import MONKEY, NODE, POD, WORKLOADS, ZO
 ZONE_FAULTS = ("zone-outage",)
 NODE_FAULTS = ("node-drain", *ZONE_FAULTS)
 FAULTS = {POD: ("pod-evict", "pod-delete", "pod-failure", *NODE_FAULTS), NODE: NODE_FAULTS, ZONE: ZONE_FAULTS}
-"""The fault kinds that test the loss of a pod, node or zone. Surviving a larger loss also proves the smaller ones."""
+"""The fault kinds that test the loss of a pod, node or zone.
 
-UNMEASURED = "no requests were measured: set `traffic: true` on the monkey, and add the annotation simian-army/request"
+A zone fault also counts as a test of node loss, and both count as a test of pod loss.
+"""
+
+UNMEASURED = (
+    "the impact on requests was not measured: set `traffic: true` on the monkey that injects the fault, and add the "
+    "annotation simian-army/request"
+)
 
 
 def report_proof(rule: Rule, target: Target) -> Finding | None:
-    """Return a finding that shows whether a target that satisfies ``rule`` has survived the corresponding fault.
+    """Report whether a compliant target has actually survived the kind of failure that ``rule`` protects against.
 
     Return None if the rule does not set ``survives``, the fault would take down every pod, the target has not opted in
     to faults, or the rule's facts are unknown.
@@ -34,7 +40,7 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
     if proof := next((each for each in passed if each.requests), None):
         where = f" from the probe {', '.join(proof.probes)}" if proof.probes else ""
         detail = (
-            f"the workload survived {loss}, measured with {proof.requests} requests{where}: {describe_fault(proof)}"
+            f"the workload survived {loss} ({describe_fault(proof)}), verified with {proof.requests} requests{where}"
         )
         return Finding(MONKEY, target, rule.name, "info", detail, "proved", proof=proof.run)
     if passed:

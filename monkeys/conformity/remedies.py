@@ -34,7 +34,7 @@ def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...
     pods, at_once = replicas_of(target), target.facts.get(AT_ONCE)
     if target.kind != "daemonset" and pods and pods in (1, at_once):
         replaced = "the workload's only pod" if pods == 1 else "all of the workload's pods at the same time"
-        return Problem(f"{detail}; this change replaces {replaced}, so choose a suitable time", parts=parts)
+        return Problem(f"{detail}; this change replaces {replaced}, so plan for downtime", parts=parts)
     remedy = _patch(target, {"spec": {"template": {"spec": change}}}, "strategic")
     return Problem(f"{detail}; this change replaces the workload's pods", remedy, parts)
 

@@ -13,18 +13,22 @@ MONKEY = "conformity"
 
 WORKLOADS = ("deployment", "statefulset")
 ALL_WORKLOADS = (*WORKLOADS, "daemonset")
-"""The workload kinds including DaemonSets, which many rules skip: their pods cannot be scaled, moved or drained."""
+"""All workload kinds. Many rules use ``WORKLOADS`` instead, because DaemonSets cannot be scaled, moved or drained."""
 
 POD, NODE, ZONE = "pod", "node", "zone"
 
 REPLICAS, AT_ONCE = "replicas", "at_once"
-"""The facts that hold the desired replica count, and how many pods a rollout removes before replacements are ready."""
+"""Keys in ``Target.facts``.
+
+``REPLICAS`` holds the desired replica count. ``AT_ONCE`` holds the number of pods that a rollout removes before their
+replacements are ready.
+"""
 
 
 class Problem(Value):
     """A rule violation found on a target.
 
-    - ``detail``: the problem with its figures, then a semicolon and the suggested fix.
+    - ``detail``: a description of the problem, followed by a semicolon and the suggested fix.
     - ``remedy``: a ready-to-paste command that applies the fix; empty if there is none, or if running it could do harm.
     - ``parts``: the affected field paths, such as ``spec.template.spec.containers[0].livenessProbe``.
     - ``severity``: overrides the rule's severity, if set.
@@ -46,8 +50,8 @@ class Rule(Value):
     - ``unless``: rules whose remedy also fixes this problem. If one of them is reported, this rule is not.
     - ``survives``: the loss (``pod``, ``node`` or ``zone``) that a compliant workload should survive. For workloads
       that opted in to faults, a finding reports whether a fault has proved this (see proofs.py).
-    - ``for_kind``: makes the rule optional. Its targets are read only if the fleet has faults for this target kind, or
-      selects the rule by name.
+    - ``for_kind``: makes the rule optional. The rule is checked only if faults are configured for this kind of target,
+      or if the rule is selected by name.
     """
 
     name: str

@@ -42,7 +42,9 @@ class FileSource(Value):
         except FileNotFoundError:
             return {}
         except OSError as error:
-            raise Unreadable(f"{self.where}: {error.strerror or error}; allow the current user to read it") from error
+            raise Unreadable(
+                f"{self.where}: {error.strerror or error}; make the file readable by the current user"
+            ) from error
 
     def write(self, reason: str) -> None:
         """Halt the fleet by writing the halt file, which is on disk by the time this call returns.

@@ -71,7 +71,7 @@ class NamespaceSource(Value):
 
     def clear(self, halt: Halt, reason: str) -> None:
         del reason
-        raise Refused(f"namespace {halt.scope} was halted by its own team, which must lift the halt")
+        raise Refused(f"namespace {halt.scope} is halted by an annotation; ask the namespace's owners to remove it")
 
     def command(self, scope: str) -> str:
         return kubectl("annotate namespace {} simian-army/halt-", scope)

@@ -153,7 +153,7 @@ class HaltReader(Struct):
                 self.clock.wait(reading.done, deadline - self.clock.monotonic())
 
     def _unknown_halt(self, source: HaltSource, why: str, scopes: frozenset[str]) -> Halt:
-        reason = f"{source.where} cannot be read, so the fleet may be halted: {why}"
+        reason = f"{source.where} cannot be read, so a halt is assumed: {why}"
         place = ", ".join(sorted(scopes)) if source.platform else ""
         return Halt("nobody", reason, self.clock.now(), source.name, place, f"`{source.command(place)}`", doubt=True)
 
@@ -161,8 +161,7 @@ class HaltReader(Struct):
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
     """Return the scopes (namespaces, or the whole fleet) whose halts should be read from a source.
 
-    A fleet-wide source has only the fleet's scope. For any other source, the result is ``scopes`` if the source belongs
-    to ``platform``, and is empty otherwise.
+    Return ``FLEET`` for a fleet-wide source, ``scopes`` for a source on ``platform``, and an empty set for any other.
     """
     if not state.source.platform:
         return FLEET

@@ -23,9 +23,10 @@ Details: TypeAlias = tuple[str, str, str]
 class HaltRecorder(Struct):
     """Creates HALTED and RESUMED events that record a halt's source, author and reason.
 
-    These events only report a halt that is set outside the ledger, and can be recognised by the ``name`` in their data.
-    In contrast, a HALTED event without a name is itself a fleet-wide halt. The event key includes the source and the
-    time, so a halt is recorded once even if several processes see it.
+    These events are an audit trail of halts that are set outside the ledger; they do not halt anything themselves. The
+    ``name`` field in their data distinguishes them from the HALTED events that do halt the fleet.
+
+    The event key includes the source and the time, so a halt is recorded once even if several processes see it.
     """
 
     ledger: Ledger
@@ -91,7 +92,7 @@ class HaltRecorder(Struct):
         author, halt_reason, since = self._recorded.pop((state.source.name, scope))
         place = f" for {scope}" if scope else ""
         data = HaltData(
-            reason=f"the halt in {state.source.where} was lifted{place}; the reason for the halt was: {halt_reason}",
+            reason=f"the halt in {state.source.where} was lifted{place}; original halt reason: {halt_reason}",
             author=author,
             source=state.source.name,
             scope=scope,

@@ -14,9 +14,9 @@ from simian_army.safety.halts.sources import HaltSource
 TIMEOUT = 5.0
 """Seconds after which an unresponsive source counts as unreadable."""
 INTEREST = 10.0
-"""Seconds for which a scope continues to be polled after it was last requested."""
+"""How long, in seconds, a namespace is still polled for halts after a caller last requested its state."""
 FLEET = frozenset({""})
-"""The scopes to read from a fleet-wide source: only the empty scope."""
+"""The scopes to read from a fleet-wide halt source. The empty string represents the whole fleet."""
 
 
 class SourceReading(Struct):

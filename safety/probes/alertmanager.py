@@ -70,11 +70,10 @@ class AlertmanagerProbe(Value):
         # A silenced or inhibited heartbeat alert still shows that alerts reach Alertmanager.
         if self.always_firing and not self._firing_alerts([self.always_firing.text], silenced=True, inhibited=True):
             words = (
-                f"{self.where}: the always-firing alert {self.always_firing.text} is not firing, so alerting may be "
-                "broken"
+                f"{self.where}: the heartbeat alert {self.always_firing.text} is not firing, so alerting may be broken"
             )
             return ProbeResult(fine=False, words=words, doubt=True)
-        return ProbeResult(fine=True, words=f"{self.where}: no alert that matches {query} is firing", value=0)
+        return ProbeResult(fine=True, words=f"{self.where}: no alerts matching {query} are firing", value=0)
 
     def _firing_alerts(self, matchers: Sequence[str], *, silenced: bool, inhibited: bool) -> list[_Alert]:
         states = {"active": True, "silenced": silenced, "inhibited": inhibited, "unprocessed": True}

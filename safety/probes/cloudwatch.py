@@ -65,7 +65,7 @@ class CloudWatchProbe(Value):
         if unknown:
             fix = "to accept this state, set insufficient_data: true"
             return ProbeResult(fine=False, words=f"{self.where}: {_list(unknown)}; {fix}", doubt=True)
-        return ProbeResult(fine=True, words=f"{self.where}: none of {len(found)} alarms is firing", value=0)
+        return ProbeResult(fine=True, words=f"{self.where}: no alarms are firing ({len(found)} checked)", value=0)
 
 
 def _matches(pattern: str, name: str) -> bool:
@@ -117,7 +117,7 @@ class CloudWatchMetricProbe(Value):
         newest = self.port.newest(self.metric, self.scopes, self.clock.now())
         value = self.missing if newest is None else newest
         if value is None:
-            hint = "check the name and dimensions; to treat missing data as 0 (as for an error count), add `missing: 0`"
+            hint = "check the metric's name and dimensions, or add `missing: 0` if no data means a count of zero"
             return ProbeResult(fine=False, words=f"{self.where}: no data in the last 5 minutes; {hint}", doubt=True)
         problem = broken_limit(value, self.least, self.most)
         words = f"{self.where} is {value:.6g}, {problem or limits_in_words(self.least, self.most)}"

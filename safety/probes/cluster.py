@@ -36,7 +36,7 @@ class NodeProbe(Value):
             return ProbeResult(fine=True, words=f"node pressure: not applicable to {plural(target.kind)}")
         node = node_of(target)
         if not node:
-            words = f"node pressure: the node of {target} is unknown"
+            words = f"node pressure: cannot determine which node {target} runs on"
             return ProbeResult(fine=False, words=words, doubt=True)
         return ProbeRequest(("node", node), f"node {node}", self.timeout, partial(self._check, node))
 

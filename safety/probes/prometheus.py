@@ -16,7 +16,10 @@ from simian_army.platforms.promql import Query, described_warnings, post_query
 from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult, broken_limit, filled, limits_in_words
 
 STALE = 300.0
-"""The maximum difference between a sample's timestamp and our clock, in seconds. It detects stale data and skew."""
+"""The maximum allowed difference between a sample's timestamp and the local clock, in seconds.
+
+A larger difference indicates stale data or clock skew.
+"""
 
 
 class _Data(Struct, rename="camel"):

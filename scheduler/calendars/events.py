@@ -21,11 +21,11 @@ from simian_army.core.values import Value
 
 MAX_EVENTS = 5000
 MAX_REPETITIONS = 1_000_000
-"""The limit on recurrences across all events, up to next year. More would take seconds to expand."""
+"""The maximum total number of event recurrences up to next year. Expanding more would take several seconds."""
 MAX_OCCURRENCES = 10_000
-"""The limit on occurrences in one month, including recurrences. More would take seconds to expand."""
+"""The maximum number of event occurrences in one month. Expanding more would take several seconds."""
 MAX_TEXT = 80
-"""The maximum number of characters shown of an event summary or error message."""
+"""Event summaries and error messages are truncated to this many characters."""
 MINUTE, QUARTER = timedelta(minutes=1), timedelta(minutes=15)
 ZONE_MARGIN = timedelta(days=2)  # longer than the difference between any two time zones
 
@@ -92,7 +92,8 @@ class CalendarEvents(Value):
     def ending_early(self, moment: datetime, zone: ZoneInfo) -> Event | None:
         """Return the first current or upcoming event that ends just before a quarter hour, such as 13:59 or 23:59.
 
-        An event that is immediately followed by another is ignored, because it leaves no gap.
+        End times are exclusive, so such an event probably leaves an unintended one-minute gap in the blackout. An event
+        that is immediately followed by another is ignored, because it leaves no gap.
         """
         for event in self._coming(moment, zone):
             rest = -timedelta(minutes=event.end.minute, seconds=event.end.second) % QUARTER
@@ -180,9 +181,9 @@ def _check(calendar: Any, now: datetime) -> None:
     """
     events = calendar.walk("VEVENT")
     if calendar.name != "VCALENDAR":
-        raise ValueError(f"the calendar is a {calendar.name}, not a VCALENDAR")
+        raise ValueError(f"the top-level component is {calendar.name}; expected VCALENDAR")
     if len(events) > MAX_EVENTS:
-        raise ValueError(f"the calendar has {len(events)} events, and the limit is {MAX_EVENTS}")
+        raise ValueError(f"the calendar has {len(events)} events, which exceeds the limit of {MAX_EVENTS}")
     if calendar.walk("VFREEBUSY"):
         raise ValueError(
             "the calendar has free/busy times (VFREEBUSY), which are not supported: publish its events instead"
@@ -193,7 +194,7 @@ def _check(calendar: Any, now: datetime) -> None:
         for rule in _as_list(event.get("RRULE")):
             _check_rule(rule, event["DTSTART"].dt)
     if sum(_count_repetitions(event, now) for event in events) > MAX_REPETITIONS:
-        raise ValueError("the events repeat too often: give them a later start date, or repeat them at most daily")
+        raise ValueError("recurring events have too many occurrences: use a later DTSTART, or repeat at most daily")
 
 
 def _check_event(event: Any) -> None:

@@ -120,8 +120,8 @@ class CalendarFeed(Struct, eq=False):
             return fetched.events
         error = fetch.error or f"no response within {ANSWER_TIMEOUT:g} s"
         if age is not None:
-            error += f"; the last copy is {span(age)} old, but a copy is only valid for {span(self.max_age)}"
-        raise CalendarError(f"{error}; no faults start until the calendar can be read")
+            error += f"; the cached copy has expired ({span(age)} old, maximum {span(self.max_age)})"
+        raise CalendarError(f"{error}; faults are blocked until the calendar can be read")
 
     def _age(self, fetched: FetchedCalendar) -> timedelta:
         """Return the age of a fetched calendar. Setting the wall clock back does not reduce the age."""
@@ -151,7 +151,7 @@ class CalendarFeed(Struct, eq=False):
             fetch.error = str(error)
         except Exception as error:  # the calendar is third-party input, so report any failure
             fetch.error = f"the calendar cannot be read: {type(error).__name__}"
-            logging.getLogger(__name__).exception("reading the calendar %s failed", self.name)
+            logging.getLogger(__name__).exception("failed to read calendar %s", self.name)
         finally:
             fetch.done.set()
 
@@ -232,7 +232,9 @@ class CalendarCopy(Value):
             self.file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             replace_file(self.file, at.isoformat().encode() + b"\n" + text, durable=False)
         except OSError as error:
-            logging.getLogger(__name__).warning("cannot write the calendar copy %s: %s", self.file, error.strerror)
+            logging.getLogger(__name__).warning(
+                "cannot write the calendar cache file %s: %s", self.file, error.strerror
+            )
 
 
 def _digest(text: bytes) -> str:

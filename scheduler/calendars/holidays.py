@@ -178,7 +178,7 @@ def find_holidays_mistake(public_holidays: PublicHolidays) -> tuple[str, str, st
 
     countries = holidays.list_supported_countries()
     if public_holidays.country not in countries:
-        message = f"{public_holidays.country!r} is not a country with known holidays"
+        message = f"no holiday data is available for country {public_holidays.country!r}"
         suggestion = _suggest_country(public_holidays.country, countries)
         return "country", message, suggestion or "use an ISO country code, such as DE"
     try:
@@ -187,7 +187,7 @@ def find_holidays_mistake(public_holidays: PublicHolidays) -> tuple[str, str, st
         return "country", str(error), ""
     subdivisions = [*tables.subdivisions, *tables.subdivisions_aliases]
     if public_holidays.subdivision and public_holidays.subdivision not in subdivisions:
-        message = f"{public_holidays.country} has no subdivision {public_holidays.subdivision!r} with its own holidays"
+        message = f"{public_holidays.subdivision!r} is not a supported subdivision of {public_holidays.country}"
         return "subdivision", message, suggest_or_list(public_holidays.subdivision, subdivisions)
     for category in public_holidays.categories:
         if category not in tables.supported_categories:

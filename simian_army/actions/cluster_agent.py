@@ -47,7 +47,9 @@ def halt_cluster_agent(loaded: LoadedConfig, reason: str) -> ClusterHalt:
         with closing(_connect(loaded)) as port:
             with suppress(Forbidden):  # halting the wrong cluster does less harm than failing to halt the right one
                 if expected and (found := port.cluster_uid()) != expected:
-                    raise WrongPlace(f"the context points to cluster {found}, but `cluster_uid` is {expected}")
+                    raise WrongPlace(
+                        f"the kubeconfig context points to cluster {found}, but `cluster_uid` is {expected}"
+                    )
             port.set(halt.namespace, halt.configmap, reason)
             with suppress(SimianError):
                 return ClusterHalt(configmap, has_agent=bool(_lease_holder(loaded, port)))
@@ -76,13 +78,13 @@ def revert_doubt(context: Context) -> str:
             return ""
     except SimianError:
         return ""  # the revert itself reports an unreachable cluster
-    problem = f"the agent {agent} has its own ledger"
+    problem = f"the agent {agent} uses a different ledger"
     if not context.loaded.settings.watchdog.namespace:
         return f"{problem}; set `watchdog.namespace` so that the agent's active faults can be listed"
     records = read_records(context.loaded, context.ledger, context.clock)
     if records.error:
         return f"{problem}, and the watchdog's records cannot be read: {records.error}"
-    return f"{problem}, and signs its faults with another key; set `key` to the agent's key" if records.foreign else ""
+    return f"{problem} and a different signing key; set `key` to the agent's key" if records.foreign else ""
 
 
 def _connect(loaded: LoadedConfig) -> HaltAnnotations:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class EarlierLedger(Value):
-    """The ledger that is being copied. ``file`` is the base path for its head, lock and spool files."""
+    """The ledger that is being copied. ``file`` is the base path of its ``.head``, ``.lock`` and ``.spool`` files."""
 
     ledger: SqlLedger
     url: str
@@ -45,7 +45,7 @@ def open_earlier(loaded: LoadedConfig, url: str) -> Iterator[EarlierLedger]:
     present = parse_ledger_url(loaded, loaded.settings.ledger.get_secret_value())
     if present and (url == present[0] or (url.startswith(SQLITE) and _is_same_file(file, present[1]))):
         raise UsageError(
-            f"--from is the ledger configured in {loaded.file}: set `ledger` in that file to the new ledger's URL"
+            f"the source (--from) and destination are the same: set `ledger` in {loaded.file} to the new ledger's URL"
         )
     try:
         ledger = SqlLedger.open_earlier(url, fleet_key(loaded), beside(file, "head"))
@@ -74,13 +74,15 @@ def keep_agents_out(context: Context, earlier: EarlierLedger) -> Iterator[None]:
                 lease.acquire()
             except NotLeader as error:
                 raise NotLeader(
-                    f"nothing was copied: no agent may run during a copy, but {error}. Stop that process first"
+                    f"nothing was copied: {error}. Stop that process first, because agents must not run during a copy"
                 ) from error
         yield
 
 
 def write_waiting(context: Context, earlier: EarlierLedger) -> None:
-    """Copy the events in the earlier ledger's spool file, such as reverts during an outage, to the current ledger.
+    """Copy the earlier ledger's spooled events to the current ledger.
+
+    The spool file holds events, such as reverts, that could not be written while the earlier ledger was unavailable.
 
     Raises:
         LedgerError: the events cannot be read or written.

@@ -98,7 +98,9 @@ def check_targets(monkeys: Monkeys, plan: GameDayPlan, first: int = 1) -> None:
         except UsageError as error:
             why = simian("why {}", step.target)
             errors[number] = (
-                f"{error} (`{why}` shows whether monkey {step.monkey} selects it)" if step.monkey else str(error)
+                f"{error} (`{why}` shows whether monkey {step.monkey} selects this target)"
+                if step.monkey
+                else str(error)
             )
     if errors:
         raise missing_targets(Path(plan.file), errors)

@@ -55,7 +55,7 @@ def halt_fleet(loaded: LoadedConfig, reason: str, acting: str = "", *, look_for_
             halt_file(loaded).write(f"{why}, by {acting}" if acting else why)
         except SimianError as error:
             raise LedgerError(
-                f"nothing is halted: {ledger_error}; {error}. Create the halt file manually"
+                f"failed to halt the fleet: {ledger_error}; {error}. Create the halt file manually"
             ) from ledger_error
         return Halted(why, ledger_error=str(ledger_error))
 
@@ -73,7 +73,7 @@ def _doubt(context: Context) -> str:
             "and retry."
         )
     if leader.config is None:
-        return f"{leader.name} is the leader and may use another ledger. If so, run this command where the leader runs."
+        return f"the leader, {leader.name}, may use a different ledger. If so, run this command on the leader's host."
     return ""
 
 

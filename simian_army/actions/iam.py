@@ -40,7 +40,7 @@ def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Ma
     section = settings.platforms.aws
     if section is None or section.embedded:
         if faults or not own:
-            raise UsageError("the configuration has no AWS account: add `platforms.aws` with its regions")
+            raise UsageError("AWS is not configured: add `platforms.aws` with a list of regions")
         return {AGENT: own}
     reach = Reach(settings.fleet, section.regions, section.accounts)
     actions = {*_of_faults(settings, faults), *reads_for(listed_by(settings, AWS)), *map(_of_probe, probes)} - {""}
@@ -65,7 +65,7 @@ def _with_schedules(
 def _of_faults(settings: Settings, more: Sequence[str]) -> Iterator[str]:
     for name in more:
         if (platform := pick("fault", name).options.platform) != AWS:
-            raise UsageError(f"--fault {name} is a fault on {platform}, so it needs no AWS permissions")
+            raise UsageError(f"--fault {name} is a {platform} fault, so it needs no AWS permissions")
     needed = [permission for name in more for permission in pick("fault", name).options.permissions]
     for monkey in settings.monkeys:
         for options in (pick("fault", name).options for name in fault_names(monkey) if monkey.on == AWS):

@@ -29,7 +29,7 @@ from simian_army.recovery.watchdog.state import has_ended
 class ForgottenLedger(Value):
     """An earlier ledger whose events are missing from the current one.
 
-    - ``place``: its URL, or the path of its head file if only that file remains.
+    - ``place``: its URL, or the path of its ``.head`` file if the database itself cannot be found.
     - ``in_force``: the parts of its state that still apply, such as ``2 active faults``.
     - ``present_has_events``: the current ledger has events of its own, so the earlier one cannot be copied into it.
     """
@@ -52,8 +52,8 @@ class ForgottenLedger(Value):
         command = simian("audit copy --from {}", self.place if self.place.startswith(SQLITE) else "URL")
         to = " to a new, empty ledger" if self.present_has_events else ""
         return (
-            f"copy it{to} with `{command}`, or move {self.place.removeprefix(SQLITE)} away to start with "
-            "an empty ledger"
+            f"copy the previous ledger{to} with `{command}`, or move {self.place.removeprefix(SQLITE)} to another "
+            "directory to continue without its history"
         )
 
 
@@ -133,8 +133,8 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 def _is_held(context: Context, intent: AuditEvent) -> bool:
     """Return whether a fault from an earlier ledger may still be active.
 
-    The current ledger may show that the fault has ended, if an agent found the fault through the signed mark on its
-    target or through a watchdog record.
+    The current ledger is checked too. An agent may have discovered the fault from the fault mark on its target or from
+    a watchdog record, reverted it, and recorded the revert in the current ledger.
     """
     if not IntentData.of(intent).is_held or intent.embedded != context.loaded.settings.platforms.embedded:
         return False

@@ -22,7 +22,7 @@ from simian_army.safety.probes_guard import ProbesGuard
 from simian_army.scheduler.calendars.feed import CalendarFeed
 
 GROUPS = 10
-"""The number of groups to compare for each monkey with a judge."""
+"""The maximum number of workloads on which `simian check` tries each monkey's canary judge."""
 
 
 def check_guard_plugins(guards: Sequence[Guard]) -> Iterator[Evidence]:
@@ -32,7 +32,7 @@ def check_guard_plugins(guards: Sequence[Guard]) -> Iterator[Evidence]:
             hint = "every fault is denied until you fix this guard or remove it from `safety.guards`"
             yield Evidence(holds=False, detail=f"guard {guard.name}: cannot be loaded: {guard.error}; {hint}")
         if isinstance(guard, ThirdPartyGuard):
-            yield Evidence(holds=True, detail=f"guard {guard.name}: can be loaded")
+            yield Evidence(holds=True, detail=f"guard {guard.name}: loaded successfully")
 
 
 def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]:
@@ -53,13 +53,15 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
             if covers_now:
                 yield Evidence(holds=True, detail=f"blackout: {feed.describe(now, guard.zone)} is active now")
             elif ahead:
-                yield Evidence(holds=True, detail=f"blackout: {feed} is readable and not active; next: {ahead}")
+                yield Evidence(
+                    holds=True, detail=f"blackout: {feed} is readable and has no current event; next: {ahead}"
+                )
             else:
-                detail = f"blackout: {feed} has no event in the next year: is it the right calendar?"
+                detail = f"blackout: {feed} has no events in the next year; is this the right calendar?"
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
             if early:
                 detail = (
-                    f"blackout: {feed}: {early}, so faults are allowed in that minute; "
+                    f"blackout: {feed}: {early}, and end times are exclusive, so that minute is not covered; "
                     "should the event end a minute later?"
                 )
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
@@ -89,10 +91,10 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
         found = {str(scene.fault.target): probes.cannot_compare(scene) for scene in _scenes(context, entries[name])}
         problems = [f"{target}: {problem.removeprefix(f'{JUDGE}: ')}" for target, problem in found.items() if problem]
         if problems:
-            count = f"{len(problems)} of {len(found)} groups cannot be compared, so no fault is injected into them"
+            count = f"{len(problems)} of {len(found)} workloads cannot be evaluated, so faults on them are denied"
             yield Evidence(holds=False, detail=f"the judge for {name}: {count}; {problems[0]}")
         elif found:
-            checked = f"the groups can be compared ({len(found)} checked)"
+            checked = f"can compare affected and unaffected replicas (workloads checked: {len(found)})"
             yield Evidence(holds=True, detail=f"the judge for {name}: {checked}")
 
 

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 def check_identities(fleet: Fleet, *, wait: bool = False) -> None:
     """Make sure that each platform is the configured cluster, account or server, unless this is a dry run.
 
-    With ``wait``, an unreachable platform is only logged: the agent can still revert faults on the others, and the
-    ``identity`` guard checks again before each fault.
+    If ``wait`` is true, an unreachable platform causes a warning instead of an error. The agent can still revert faults
+    on the other platforms, and the ``identity`` guard checks again before each fault.
 
     Raises:
         ConfigError: a platform is not the configured one.
@@ -48,8 +48,8 @@ def _identity_mistake(fleet: Fleet, name: str) -> Mistake | None:
     unexpected = ", ".join(identity for identity in identities if identity not in configured)
     if not unexpected:
         return None
-    problem = "is not set, so no fault is injected"
+    problem = "must be set before faults can be injected"
     if configured:
-        problem = f"is {', '.join(sorted(configured))}, but this {PLACES[name]} is {unexpected}: no fault is injected"
+        problem = f"is {', '.join(sorted(configured))}, but this {PLACES[name]} is {unexpected}, so faults are denied"
     hint = f"{'use' if configured else 'add'} {setting_for(name, unexpected)} if this is the right {PLACES[name]}"
     return fleet.context.loaded.mistake(f"platforms.{name}.{KEYS[name]}", problem, hint)

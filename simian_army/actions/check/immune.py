@@ -41,21 +41,24 @@ def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:
         workloads = [revision.workload for revision in workloads_to_watch(settings.workloads.read()).values()]
         said += _left_out(settings.workloads)
     except SimianError as error:
-        return [*said, Evidence(holds=False, detail=f"immune: no rollout can be watched: {error}")], []
+        return [*said, Evidence(holds=False, detail=f"immune: cannot watch rollouts: {error}")], []
     chosen = [(workload, steady_state_for(settings.steady_states, workload)) for workload in workloads]
     for number, steady_state in enumerate(settings.steady_states):
         own = [workload for workload, found in chosen if found is steady_state]
         if number < len(section.watch):
             said += _check_entry(app, f"immune.watch[{number}]", steady_state, own)
         else:
-            dry_run = ", as a dry run" if steady_state.dry_run and not is_dry_run else ""
-            detail = f"immune: the steady state of monkey {steady_state.name} applies to {_names(own)}{dry_run}"
+            dry_run = " (dry run)" if steady_state.dry_run and not is_dry_run else ""
+            detail = f"immune: the steady-state probes of monkey {steady_state.name} apply to {_names(own)}{dry_run}"
             said.append(Evidence(holds=True, detail=detail))
     watched = [workload for workload, found in chosen if found]
     without = [workload for workload in watched if not has_opted_in(workload.labels)]
     if without and (section.rollback or section.hook):
         said.append(
-            _note(f"immune: the label {OPT_IN}=enabled is missing, so failures are only reported for {_names(without)}")
+            _note(
+                f"immune: the label {OPT_IN}=enabled is missing on {_names(without)}, "
+                "so failed rollouts there are reported but not rolled back"
+            )
         )
     return said, watched
 
@@ -68,7 +71,7 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
     what = f"passed to {hook}"
     if responder.rollback:
         what = f"rolled back, or {what if hook else 'reported'} if managed by GitOps"
-    untried = " (not called here: it would start a pipeline)" if hook else ""
+    untried = " (this check does not call the hook, because that would start a pipeline)" if hook else ""
     return (
         f"a dry run only reports which rollouts would be {what}"
         if is_dry_run
@@ -80,7 +83,7 @@ def _left_out(workloads: RevisionReader) -> Iterator[Evidence]:
     """Report the kinds of workload whose rollouts are not watched."""
     for kind, why in workloads.left_out.items():
         name = "Argo Rollouts" if kind == ARGO else f"{find_kind(kind).name}s"
-        yield Evidence(holds=False, detail=f"immune: {name} are not watched, the other kinds are: {why}")
+        yield Evidence(holds=False, detail=f"immune: cannot watch {name} (other kinds are still watched): {why}")
     if ARGO not in workloads.left_out and not workloads.has_argo():
         yield _note("immune: Argo Rollouts is not installed; Deployments, StatefulSets and DaemonSets are watched")
 
@@ -89,17 +92,17 @@ def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequ
     """Report which workloads an ``immune.watch`` entry covers, and measure the first workload's steady state."""
     if not own:
         why = (
-            "applies to no workload: either none matches, or every match is opted out, protected or covered by "
-            "an earlier entry"
+            "does not apply to any workload: nothing matches, or all matching workloads are opted out, protected or "
+            "covered by an earlier entry"
         )
-        question = app.context.loaded.mistake(key, why, "check the names in its `select` section")
+        question = app.context.loaded.mistake(key, why, "check the names in this entry's `select` section")
         yield Evidence(holds=True, detail=str(question), facts={ASKED: True})
         return
     yield Evidence(holds=True, detail=f"{key}: {steady_state.name} applies to {_names(own)}")
     for answer in steady_state.measure(own[:1]):
         if answer.sample.fine is False and not answer.tolerated:
             yield _note(
-                f"{key}: the steady state is already broken, so no failure would be blamed on a rollout "
+                f"{key}: a steady-state probe is already failing, so a failure could not be attributed to a rollout "
                 f"({answer.detail})"
             )
         else:

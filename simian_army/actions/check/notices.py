@@ -40,7 +40,7 @@ def check_notices(context: Context, *, send: bool) -> Iterator[Evidence]:
             result = f"the test message was not sent: {problem}" if problem else "a test message was sent"
             yield Evidence(holds=not problem, detail=f"{name}: {result}")
     if not _tells_of_faults(subscriptions):
-        detail = "notices: no notification is sent when a fault starts; to get one, add `injected` to `on`"
+        detail = "notices: no notification is sent when a fault starts; add `injected` to a notifier's `on` list"
         yield Evidence(holds=True, detail=detail, facts={NOTE: True})
 
 

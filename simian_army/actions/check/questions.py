@@ -1,6 +1,6 @@
 """Flag settings that are valid but often do not do what their author intended.
 
-`simian check` prints each such setting as a question marked ``?``, or prints a plain statement if nothing is in doubt.
+`simian check` prints each such setting as a warning marked with ``?``. The code calls these warnings *questions*.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ DAY = timedelta(days=1)
 DECEMBER = 12
 KUBE_SYSTEM = "kube-system"
 MOST_DAYS = 20
-"""The maximum number of holidays listed in a question."""
+"""The maximum number of holidays listed in a warning."""
 WITHOUT_SUMMER_TIME = re.compile(r"EST|MST|(?:Etc/)?GMT[+-][1-9]\d?")
 
 
@@ -113,8 +113,8 @@ def _about_share(max_percent: int, pods: int) -> OddSetting:
     count = "1 pod" if pods == 1 else f"{pods} pods"
     hint = f"run {-(-100 // max_percent)} or more pods per workload"
     if pods > 1:
-        hint += f", or set `max_percent` to {-(-100 // pods)} if every workload may lose that percentage of its pods"
-    return "safety.budget.max_percent", f"{max_percent}% of the largest group found ({count}) allows 0 faults", hint
+        hint += f", or set `max_percent` to {-(-100 // pods)} if that is safe for every workload"
+    return "safety.budget.max_percent", f"{max_percent}% of the largest workload ({count}) rounds down to 0 pods", hint
 
 
 def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target]) -> Iterator[OddSetting]:
@@ -127,12 +127,12 @@ def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target
     for where, cooldown in cooldowns.items():
         every = monkey.schedule.every
         if every and groups and isinstance(cooldown, timedelta) and len(groups) * every < cooldown:
-            count = "the only group" if len(groups) == 1 else f"each of the {len(groups)} groups"
+            count = "its only workload" if len(groups) == 1 else f"each of its {len(groups)} workloads"
             message = (
-                f"the monkey runs every {span(every)}, but {count} that it targets gets at most one fault in "
+                f"the monkey runs every {span(every)}, but the cooldown limits {count} to one fault every "
                 f"{span(cooldown)}"
             )
-            yield f"monkeys[{number}].schedule", message, f"run it less often, or lower `cooldown` in `{where}`"
+            yield f"monkeys[{number}].schedule", message, f"run the monkey less often, or lower `cooldown` in `{where}`"
 
 
 def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[OddSetting]:
@@ -160,7 +160,9 @@ def check_rules(entries: Sequence[ConfiguredMonkey]) -> Iterator[Evidence]:
             rules = [rule.name for rule in monkey.rules if fact in rule.facts]
             if rules and all(target.facts.get(fact) is None for target in targets):
                 problem = f"monkey {entry.name} cannot check {', '.join(rules)}: {source} cannot be read"
-                yield Evidence(holds=False, detail=f"{problem}; grant read access, or list other rules in `with.rules`")
+                yield Evidence(
+                    holds=False, detail=f"{problem}; grant read access, or omit these rules from `with.rules`"
+                )
 
 
 def cluster_questions(loaded: LoadedConfig, cluster: Kubernetes) -> Iterator[Evidence]:
@@ -180,12 +182,12 @@ def cluster_questions(loaded: LoadedConfig, cluster: Kubernetes) -> Iterator[Evi
     for name in loaded.settings.safety.protected:
         with suppress(SimianError):
             if not set(name) & set("*?[") and cluster.find_by_name("namespace", "", name) is None:
-                yield _ask(loaded, "safety.protected", f"there is no namespace {name}", "check its name")
+                yield _ask(loaded, "safety.protected", f"namespace {name} does not exist", "check the name")
     for kind in ("node", "service"):
         with suppress(SimianError):
             names = [str(found["metadata"]["name"]) for found in cluster.list_namespace(kind, "", OPT_OUT)]
             if names:
-                detail = f"{OPT_OUT} on {kind} {', '.join(names)} does not protect its pods: label their workload too"
+                detail = f"{OPT_OUT} on {kind} {', '.join(names)} does not protect pods: label the pods' workloads too"
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
 
 
@@ -244,7 +246,7 @@ def _about_blackouts(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) 
             if not covering_windows(guard.windows, datetime.combine(first, time(0), guard.zone), guard.zone):
                 message = (
                     f"{first:%A} before {night.end:%H:%M} is not in a blackout: "
-                    "an overnight window belongs to the day it starts on"
+                    "an overnight window applies only to nights that start on a listed weekday"
                 )
                 yield f"{key}.weekdays", message, f"add {first - DAY:%a}".lower()
 
@@ -256,7 +258,7 @@ def _about_schedules(loaded: LoadedConfig) -> Iterator[OddSetting]:
             afternoon = f"{window.start:%H:%M}-{window.end.hour + 12}:{window.end:%M}"
             yield (
                 f"monkeys[{number}].schedule.between",
-                f"{window} runs through the night",
+                f"{window} spans midnight",
                 f"did you mean {afternoon}?",
             )
 
@@ -270,7 +272,9 @@ def _about_last_minutes(loaded: LoadedConfig) -> Iterator[OddSetting]:
         for daily in times:
             if daily.meant_end:
                 is_whole_day = (daily.start, daily.meant_end) == (time(0), "24:00")
-                suggestion = "omit it to cover the whole day" if is_whole_day else f"did you mean {daily.meant_end}?"
+                suggestion = (
+                    "omit the window to cover the whole day" if is_whole_day else f"did you mean {daily.meant_end}?"
+                )
                 yield key, f"{daily} excludes the minute {daily.end:%H:%M}", suggestion
 
 
@@ -289,13 +293,13 @@ def _about_holidays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -
             and (day.weekday() in budget.workdays if section is budget.holidays else _is_open(guard, day))
         }
         if days:
-            are = "are working days" if section is budget.holidays else "are not blacked out"
+            are = "count as working days" if section is budget.holidays else "are not in any blackout"
             listed = join_first([_in_parts(day, names) for day, names in days.items()], MOST_DAYS)
             part = min(part for names in days.values() for part in names)
             yield (
                 key,
                 f"{section.country} covers only national holidays. These regional holidays {are}: {listed}",
-                f"use a value such as {{country: {section.country}, subdivision: {part}}}, or subdivision: none",
+                f"set a region, as in {{country: {section.country}, subdivision: {part}}}, or set `subdivision: none`",
             )
 
 

@@ -21,7 +21,7 @@ NAMED = 3
 def limits_on_reach(
     settings: Settings, number: int, eligible: Sequence[Target], context: EngineContext
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield the key, the problem and a suggestion for each limit that is too low for every group to get a fault.
+    """Yield ``(key, problem, suggestion)`` for each budget limit that stops a monkey from covering all of its groups.
 
     Only monkeys with ``each_group`` or ``mode: one-per-group`` are meant to reach every group.
     """
@@ -30,21 +30,23 @@ def limits_on_reach(
     if not sizes or not (monkey.each_group or monkey.with_.get("mode") == "one-per-group"):
         return
     per_run, per_day = _demand(monkey, len(sizes), context)
-    needs = f"{monkey.name} needs {{}} to reach all {counted(len(sizes), 'eligible group')}, but the limit is {{}}"
-    spread = "run it more often" if monkey.each_group else "spread the faults over frequent runs with `each_group`"
+    needs = f"{monkey.name} needs {{}} to cover {counted(len(sizes), 'eligible workload')}, but the limit is {{}}"
+    spread = (
+        "run the monkey more often" if monkey.each_group else "spread the faults over frequent runs with `each_group`"
+    )
     for key, budget in (("safety.budget", settings.safety.budget), (f"monkeys[{number}].budget", monkey.budget)):
         for name, limit in (("concurrent", budget.concurrent), ("per_hour", budget.per_hour)):
             if limit is not None and limit < per_run:
                 problem = needs.format(f"{counted(per_run, 'fault')} per run", limit)
-                yield f"{key}.{name}", problem, f"raise it to {per_run}, or {spread}"
+                yield f"{key}.{name}", problem, f"raise the limit to {per_run}, or {spread}"
         if budget.per_day and (limit_per_day := budget.per_day.limit / budget.per_day.period.days) < per_day:
             problem = needs.format(f"{per_day:.3g} faults per day", f"{limit_per_day:.3g}")
-            yield f"{key}.per_day", problem, f"raise it to {ceil(per_day)}"
+            yield f"{key}.per_day", problem, f"raise the limit to {ceil(per_day)}"
         percent = budget.max_percent
         small = sorted(group for group, size in sizes.items() if percent and size * percent < 100)
         if percent and small and eligible[0].kind == "pod":
-            problem = f"{monkey.name} never reaches {join_first(small, NAMED)}: {percent}% is less than one pod"
-            advice = f"run {ceil(100 / percent)} or more pods per workload, or opt out these workloads"
+            problem = f"{monkey.name} can never target {join_first(small, NAMED)}: {percent}% rounds down to 0 pods"
+            advice = f"run {ceil(100 / percent)} or more pods per workload, or opt these workloads out"
             yield f"{key}.max_percent", problem, advice
 
 

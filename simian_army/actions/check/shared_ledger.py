@@ -15,11 +15,13 @@ from simian_army.core.payloads import IntentData
 
 LOOK_BACK = timedelta(days=7)
 
-ADVICE = "give each fleet its own ledger, such as `ledger: sqlite:///NAME.db` or its own PostgreSQL schema"
+ADVICE = "give each fleet its own ledger, such as `ledger: sqlite:///NAME.db` or a separate PostgreSQL schema"
 
 
 def check_shared_ledger(context: Context) -> Iterator[Evidence]:
-    """Report other users of this ledger: configurations in the same folder, and fleets or clusters in recent events.
+    """Report other fleets or clusters that use this ledger.
+
+    They are found by reading the other configuration files in the same directory and the ledger's recent events.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -76,7 +78,9 @@ def _other_writers(
             detail = loaded.mistake("ledger", found, f"unless this {noun} replaced {writer}, {ADVICE}")
             yield Evidence(holds=True, detail=str(detail), facts={ASKED: True})
         else:
-            yield _problem(loaded, found, f"{ADVICE}. If this {noun} replaced {writer}, one run clears this error")
+            yield _problem(
+                loaded, found, f"{ADVICE}. If this {noun} replaced {writer}, this error clears after the next run"
+            )
 
 
 def _problem(loaded: LoadedConfig, problem: str, advice: str) -> Evidence:
