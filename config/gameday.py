@@ -215,7 +215,7 @@ def _check_step(where: str, step: StepSection, known: KnownNames) -> Iterator[tu
         own = known.monkeys[step.monkey]
         yield (
             f"{where}.hold",
-            f"must not exceed {own}, the fault duration (`hold`) of monkey {step.monkey}",
+            f"must not exceed {span(own)}, the fault duration (`hold`) of monkey {step.monkey}",
             "reduce the step's `hold`, or use `fault` instead of `monkey`",
         )
     for key, text, hint in known.check_hold(step.monkey or "", step.fault or "", step.hold) if step.hold else ():

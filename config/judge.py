@@ -217,12 +217,13 @@ class JudgeSection(ProbeSection):
     def too_short(self, hold: timedelta) -> Iterator[tuple[str, str, str]]:
         """Yield an error if the fault duration ``hold`` is too short for the judge to collect enough samples."""
         if hold < FEWEST_SAMPLES * self.interval:
-            longest = max(1, int(hold.total_seconds() // FEWEST_SAMPLES))
+            unit, seconds = ("m", 60) if self.cloudwatch else ("s", 1)  # CloudWatch periods are whole minutes
+            longest = int(hold.total_seconds() // (FEWEST_SAMPLES * seconds))
             why = (
                 f"a fault lasting {hold.total_seconds():g} s yields too few samples: "
                 f"at least {FEWEST_SAMPLES} are required"
             )
-            fix = f"set `every: {longest}s`, or increase the fault duration (`hold`)"
-            if self.cloudwatch and longest < 60:
-                fix = f"set `hold` to {FEWEST_SAMPLES}m or more"
+            fix = f"set `every: {longest}{unit}`, or increase the fault duration (`hold`)"
+            if not longest:
+                fix = f"set `hold` to {FEWEST_SAMPLES * self.interval.total_seconds() / seconds:g}{unit} or more"
             yield "judge.every", why, fix

@@ -218,7 +218,7 @@ class MonkeyEntry(Section):
     @classmethod
     def _require_keys(cls, value: object) -> object:
         if value is None:  # an empty `approval:` must not silently disable approval
-            raise ValueError("is empty: set its keys, use {} for the defaults, or remove it")
+            raise ValueError("is empty: set a value or remove the key (`approval: {}` uses the defaults)")
         return value
 
     @model_validator(mode="after")

@@ -55,7 +55,7 @@ class BlastRadiusGuard(Value):
         verdicts = ((other, self._consent(scene, other)) for other in harmed)
         refusals = [(other, verdict) for other, verdict in verdicts if not verdict.allowed]
         if not refusals:
-            return Verdict(self.name, allowed=True, reason=f"all {len(harmed)} other affected targets have opted in")
+            return Verdict(self.name, allowed=True, reason=f"all other affected targets ({len(harmed)}) have opted in")
         refusals.sort(key=lambda refusal: refusal[1].guard != "protected")  # protected first: no label can fix that
         (first, verdict), rest = refusals[0], [other for other, _ in refusals[1:]]
         count = (

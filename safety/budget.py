@@ -14,7 +14,7 @@ from simian_army.core.model import Fix, Target, Verdict
 from simian_army.core.protocols import Scene
 from simian_army.core.resilience import TEST_POD
 from simian_army.core.targets import FAIL_OVER, is_whole_group, places_of
-from simian_army.core.text import join_first, plural, span
+from simian_army.core.text import counted, join_first, plural, span
 from simian_army.core.values import Value
 from simian_army.safety.quorum import OTHERS_OPEN, Refusal, goes
 from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
@@ -92,7 +92,7 @@ class BudgetGuard(Value):
             sum(attempt.open and attempt.kind == TEST_POD for attempt in scene.recent),
             "resilience.concurrent",
         )
-        has_room, words = running < self.tests, f"{running} workloads are being tested, and {key} is {self.tests}"
+        has_room, words = running < self.tests, f"{counted(running, 'workload')} under test, and {key} is {self.tests}"
         return Count(
             has_room, words, not has_room, Fix("setting", f"wait for a test to finish, or raise {key}", key), key
         )

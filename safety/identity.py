@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from typing import ClassVar
 
@@ -19,10 +20,10 @@ PLACES = {"kubernetes": "cluster", "aws": "account", "toxiproxy": "server"}
 """The noun that messages use for each platform, as in "if this is the right cluster"."""
 
 
-def setting_for(platform: str, name: str) -> str:
-    """Return the YAML that allows faults in this cluster, account or server, such as ``cluster_uid: 5f1c0a52``."""
+def setting_for(platform: str, *names: str) -> str:
+    """Return the YAML that allows faults in a cluster, accounts or servers, such as ``cluster_uid: 5f1c0a52``."""
     key = KEYS.get(platform, "id")
-    return f'{key}: ["{name}"]' if key.endswith("s") else f"{key}: {name}"
+    return f"{key}: {json.dumps(names) if key.endswith('s') else names[0]}"
 
 
 class IdentityGuard(Value):

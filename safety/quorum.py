@@ -18,7 +18,7 @@ from simian_army.core.protocols import Scene
 from simian_army.core.reasons import Code
 from simian_army.core.resilience import TEST_POD
 from simian_army.core.targets import STAYS_UP, is_harmed, is_whole_group
-from simian_army.core.text import join_first
+from simian_army.core.text import counted, join_first
 from simian_army.core.values import Value, replace
 from simian_army.core.workload_facts import MemberCount
 
@@ -162,7 +162,7 @@ class QuorumGuard(Value):
             reason = (
                 f"cannot determine which targets {kind} makes unavailable (`unavailable` is {stopped or 'not set'})"
             )
-            return self._verdict("", [Refusal(reason, WAIT)])
+            return self._verdict("", [Refusal(reason, Fix("other", f"set `unavailable` in the {kind} plug-in"))])
         spared = self.spared.why(target, scene.health)
         refusals = [Refusal(spared, SPARED)] if spared else []
         if not target.group:
@@ -189,7 +189,9 @@ class QuorumGuard(Value):
                 refusals.append(Refusal(spared, SPARED))
         for group, members in sorted(going.items()):
             refusals += self._check_group(scene, group, frozenset(members))
-        return self._verdict(f"all {len(going)} affected workloads would still have enough ready replicas", refusals)
+        return self._verdict(
+            f"{counted(len(going), 'affected workload')} would still have enough ready replicas", refusals
+        )
 
     def _check_group(self, scene: Scene, group: str, members: frozenset[str]) -> list[Refusal]:
         health = (scene.group_health or {}).get(group)

@@ -9,7 +9,7 @@ from simian_army.core.events import Attempt, Phase
 from simian_army.core.model import Fix, Verdict
 from simian_army.core.printed_commands import simian
 from simian_army.core.protocols import Scene
-from simian_army.core.text import join_first
+from simian_army.core.text import counted, join_first
 from simian_army.core.values import Value
 from simian_army.safety.budget import in_group
 
@@ -41,7 +41,7 @@ class StuckGuard(Value):
             return NONE_STUCK
         if len(stuck) >= self.most:
             reason = (
-                f"{len(stuck)} faults could not be reverted, "
+                f"{counted(len(stuck), 'fault')} could not be reverted, "
                 f"so all new faults are blocked (safety.max_stuck is {self.most})"
             )
             return self._denied(f"{reason}: {_describe(stuck)}", stuck[0], final=True)

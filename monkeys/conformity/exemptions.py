@@ -135,7 +135,9 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
         raise ParameterError(key, f"{entry!r} is not a mapping", "use {rule: ..., reason: ..., until: 2027-03-31}")
     if unknown := next((name for name in entry if name not in KEYS), None):
         raise ParameterError(f"{key}.{unknown}", "unknown key", suggest_or_list(str(unknown), KEYS))
-    if entry.get("rule") not in rules:
+    if not entry.get("rule"):
+        raise ParameterError(f"{key}.rule", "the rule is missing", "name the rule to exempt from, such as replicas")
+    if entry["rule"] not in rules:
         raise ParameterError(f"{key}.rule", f"unknown rule {entry.get('rule')}", _closest(entry.get("rule"), rules))
     if not str(entry.get("reason") or "").strip():
         raise ParameterError(f"{key}.reason", "the reason is missing", "explain why the exemption is needed")
@@ -147,9 +149,8 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
     try:
         until = date.fromisoformat(str(entry.get("until")))
     except ValueError as error:
-        raise ParameterError(
-            f"{key}.until", f"{entry.get('until')} is not a valid date", "use a date such as 2027-03-31"
-        ) from error
+        problem = f"{entry['until']} is not a valid date" if entry.get("until") else "the expiry date is missing"
+        raise ParameterError(f"{key}.until", problem, "use a date such as 2027-03-31") from error
     return Exemption(str(entry["rule"]), str(entry["reason"]), until, tuple(map(_with_scope, targets)))
 
 

@@ -49,7 +49,7 @@ def report(
     """Report what was tested, what happened, and what to do next."""
     if bool(run) is bool(since):
         raise UsageError(
-            "specify a run or a game day, or a period with --since (for example, --since 90d); "
+            "specify either the ID of a run or game day, or a period with --since (for example, --since 90d); "
             f"`{simian('audit')}` lists all runs"
         )
     with open_context(read_config_for_reading(config)) as context, output.working("reading the ledger ..."):

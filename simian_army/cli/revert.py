@@ -78,7 +78,9 @@ def revert(
     if force and not reason.strip():
         raise UsageError("--force needs --reason TEXT; replace TEXT with your reason, which is stored in the ledger")
     if bool(run) == every:
-        raise UsageError(f"specify a run ID or --all; `{for_all('status', paths)}` lists runs with active faults")
+        raise UsageError(
+            f"specify either a run ID or --all; `{for_all('status', paths)}` lists runs with active faults"
+        )
     options = _Options(run, reason, as_json, force)
     if is_several(paths):
         return _revert_fleets(paths, options)

@@ -154,7 +154,7 @@ def _print_announced(announced: Sequence[Announcement], target: Target, zone: tz
         for workload in run.workloads:
             if workload.place == group_or_id(target):
                 output.say(f"Announced: {run.kind} by the monkey {run.entry}, {output.local(run.at, zone)}")
-                output.remedy(workload.spare, f"To spare {workload.name} that day", 2)
+                output.remedy(workload.spare, f"To spare {workload.name} on that day", 2)
 
 
 # --- owner notifications

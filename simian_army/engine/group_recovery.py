@@ -27,6 +27,7 @@ from simian_army.core.model import Health, Target
 from simian_army.core.origin import cluster_of, was_injected_elsewhere
 from simian_army.core.payloads import EndData, IntentData, OutcomeData
 from simian_army.core.reasons import NO_REASON, Code, Reason
+from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.engine.observe import seconds_to_recover
 from simian_army.engine.revert import FaultUpdate, OpenFault
@@ -422,4 +423,4 @@ def _unhealthy_groups(pending: PendingResult, health: Health, reach: Mapping[str
     details = [health.detail] if health.whole is False or not pending.missing else []
     details += [reach[name].detail if name in reach else f"{name}: no response" for name in pending.missing[:MAX_NAMED]]
     more = len(pending.missing) - MAX_NAMED
-    return "; ".join(details) + (f"; and {more} more affected groups" if more > 0 else "")
+    return "; ".join(details) + (f"; and {counted(more, 'more affected group')}" if more > 0 else "")

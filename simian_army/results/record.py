@@ -348,7 +348,7 @@ def _add(fault: FaultRecord, event: AuditEvent) -> None:
 def held_text(fault: FaultRecord) -> str:
     """Describe the duration of a fault that ended as planned."""
     length = span(timedelta(seconds=fault.seconds))
-    return f"{RAN_ITS_COURSE} in {length}" if fault.ran_its_course else f"active for {length}, then reverted"
+    return f"{RAN_ITS_COURSE} in {length}" if fault.ran_its_course else f"held for {length}, then reverted"
 
 
 def reverted_by(person: str, reason: str) -> str:

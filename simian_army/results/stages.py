@@ -69,7 +69,8 @@ class Stages(Value):
         for run, clean, _ in results:
             clean_runs = clean_runs + 1 if clean else 0
             if not clean:
-                stage, why = max(0, stage - 1), f"moved back one stage after run {run} failed"
+                change = "moved back one stage" if stage else "stayed at the first stage"
+                stage, why = max(0, stage - 1), f"{change} after run {run} failed"
             elif clean_runs == self.widen_after and stage < len(self.steps) - 1:
                 stage, clean_runs, why = (
                     stage + 1,

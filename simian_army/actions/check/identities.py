@@ -51,5 +51,5 @@ def _identity_mistake(fleet: Fleet, name: str) -> Mistake | None:
     problem = "must be set before faults can be injected"
     if configured:
         problem = f"is {', '.join(sorted(configured))}, but this {PLACES[name]} is {unexpected}, so faults are denied"
-    hint = f"{'use' if configured else 'add'} {setting_for(name, unexpected)} if this is the right {PLACES[name]}"
+    hint = f"{'use' if configured else 'add'} {setting_for(name, *identities)} if this is the right {PLACES[name]}"
     return fleet.context.loaded.mistake(f"platforms.{name}.{KEYS[name]}", problem, hint)

@@ -6,6 +6,7 @@ from simian_army.core.errors import Refused
 from simian_army.core.model import Evidence, Fault, Json, Mark
 from simian_army.core.params import read_params
 from simian_army.core.ports.kubernetes import KubernetesExecPort
+from simian_army.core.text import counted
 from simian_army.faults.kubernetes.common.base import MomentaryFault
 from simian_army.faults.kubernetes.common.containers import (
     CONTAINER,
@@ -82,5 +83,5 @@ class ContainerKill(MomentaryFault):
             return Evidence(holds=False, detail="the pod no longer exists")
         restarts = container_status(pod, str(undo.get("container"))).get("restartCount") or 0
         before = undo.get("restarts", restarts)
-        detail = f"{undo.get('container')} has restarted {restarts} times ({before} before the fault)"
+        detail = f"{undo.get('container')} has restarted {counted(restarts, 'time')} ({before} before the fault)"
         return Evidence(restarts > before, detail, under_way=restarts <= before)

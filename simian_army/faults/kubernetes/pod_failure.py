@@ -9,6 +9,7 @@ from simian_army.core import marks
 from simian_army.core.errors import Conflict, Refused
 from simian_army.core.model import Evidence, Fault, Json, Mark
 from simian_army.core.params import Param, read_params
+from simian_army.core.text import counted
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.containers import expect_restarted
 from simian_army.faults.kubernetes.common.objects import is_terminating, items_at, read_unmarked, value_at
@@ -69,7 +70,7 @@ class PodFailure(KubernetesFault):
             raise Refused(f"{fault.target} has no container {wanted}; available containers: {', '.join(containers)}")
         images = {name: str(container.get("image")) for name, container in chosen.items()}
         if image in images.values():
-            raise Refused(f"{fault.target} already has the image {image}, so nothing would change")
+            raise Refused(f"a container in {fault.target} already has the image {image}")
         for container in chosen.values():
             expect_restarted(fault, pod["spec"], container)
         restarts = {
@@ -99,7 +100,9 @@ class PodFailure(KubernetesFault):
         present, marked = changed >= len(undo.get("images", {})), marks.is_marked(pod)
         if not (present and marked):
             return marks.marked_evidence(
-                f"{changed} containers use the fault's replacement image", is_changed=present, is_marked=marked
+                f"the fault's replacement image is set in {counted(changed, 'container')}",
+                is_changed=present,
+                is_marked=marked,
             )
         statuses = {name: _statuses(pod).get(name, {}) for name in undo["images"]}
         restarts = undo.get("restarts", {})

@@ -191,13 +191,13 @@ def _next_step(event: AuditEvent) -> str:
 def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
     """Return the commands that owners can run to exempt their workloads from faults on the day of an announced run."""
     lines = [
-        f"to exempt {plain(workload.name)} on the day of the run: `{workload.spare}`"
+        f"to spare {plain(workload.name)} on the day of the run: `{workload.spare}`"
         for workload in workloads[:MAX_COMMANDS]
         if _COMMAND.fullmatch(workload.spare)
     ]
     if left := len(workloads) - len(lines):
         lines.append(
-            f"to exempt {f'the remaining {left}' if lines else 'a workload'} on the day of the run, "
+            f"to spare {f'the remaining {left}' if lines else 'a workload'} on the day of the run, "
             f"set the annotation {SPARE_ON}."
         )
     return "\n".join(lines)

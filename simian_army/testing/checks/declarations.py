@@ -40,7 +40,7 @@ def _documentation_errors(kind: FaultKind, make: object) -> Iterator[str]:
     length = _PERMISSION_LENGTHS.get(kind.platform)
     for permission in kind.permissions:
         if length not in (None, len(permission)) or not all(isinstance(word, str) for word in permission):
-            yield f"the permission {permission!r} must have {length} elements"
+            yield f"the permission {permission!r} must consist of {length or 'only'} strings"
 
 
 def check_json(harness: FaultHarness) -> None:
