@@ -63,6 +63,18 @@ def test_a_watchdog_is_started_once_and_acknowledges(setup: Setup) -> None:
     client.stop()
 
 
+def test_watchdog_that_exits_on_start_is_started_again(setup: Setup, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client_module, "RESTART_INTERVAL", 0.1)
+    client = setup.client()
+    # The first watchdog finds the lock held by its predecessor, which is shutting down.
+    attempts = iter([lambda: None])
+    start = client.start_watchdog
+    client.start_watchdog = lambda: next(attempts, start)()
+    client.entrust(held())
+    assert [record.acknowledged for record in setup.records.all()] == [True]
+    client.stop()
+
+
 def test_without_a_watchdog_nothing_is_held_and_no_record_is_left(
     setup: Setup, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -24,6 +24,9 @@ HEARTBEAT_TIMEOUT = 10.0
 START_TIMEOUT = 60.0
 """Seconds allowed for a watchdog to start and acknowledge a record. Starting is slow on a busy machine."""
 
+RESTART_INTERVAL = 5.0
+"""Seconds between attempts to start a watchdog while a fault is waiting for one."""
+
 
 @dataclass(slots=True, eq=False, repr=False)
 class WatchdogClient:
@@ -144,8 +147,19 @@ class WatchdogClient:
         return stored is not None and stored.acknowledged
 
     def _wait_until(self, condition: Callable[[], bool]) -> bool:
-        every = self.records.poll_interval / 2
-        in_time = wait_until(self.clock, lambda: self.stopping.is_set() or condition(), START_TIMEOUT, every)
+        restart_at = self.clock.monotonic() + RESTART_INTERVAL
+
+        def is_done() -> bool:
+            nonlocal restart_at
+            if self.stopping.is_set() or condition():
+                return True
+            # A new watchdog exits if the previous one still holds the lock, even if that one is shutting down.
+            if self.clock.monotonic() >= restart_at and not self._is_running():
+                restart_at = self.clock.monotonic() + RESTART_INTERVAL
+                self.start_watchdog()
+            return False
+
+        in_time = wait_until(self.clock, is_done, START_TIMEOUT, self.records.poll_interval / 2)
         if self.stopping.is_set():
             raise Refused(STOPPING)
         return in_time
