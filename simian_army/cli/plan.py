@@ -194,7 +194,7 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
     for run in useful[:SHOWN]:
         faults = ", ".join(_fault_text(each.fault, with_kind=monkey in upcoming.several_faults) for each in run.faults)
         estimate = "" if run.exact or not run.faults else "  (estimate)"
-        output.say(f"  {output.local(run.at, upcoming.zone)}  {faults or 'only reports'}{estimate}", hang=31)
+        output.say(f"  {output.local(run.at, upcoming.zone)}  {faults or 'report only'}{estimate}", hang=31)
         for group, reason in run.due.groups.items():
             output.say(f"    due: {group}, {reason}")
     _print_warnings(useful)
@@ -390,8 +390,8 @@ def _calendar_event(upcoming: UpcomingRuns, run: Forecast) -> Event:
     event.add("dtstart", run.at)
     event.add("dtend", run.at + max([SHORTEST, *(each.fault.hold for each in run.faults)]))
     dry_run, label = ("dry run, nothing is changed; ", "[dry run] ") if run.run.dry_run else ("", "")
-    event.add("summary", f"{label}{run.entry}: {'only reports' if run.reports_only else _summary(faults)}")
-    event.add("description", f"{dry_run}{'; '.join(faults) or 'only reports'}. This is a forecast, {ASSUMPTION}.")
+    event.add("summary", f"{label}{run.entry}: {'report only' if run.reports_only else _summary(faults)}")
+    event.add("description", f"{dry_run}{'; '.join(faults) or 'report only'}. This is a forecast, {ASSUMPTION}.")
     event.add("status", "CONFIRMED" if run.exact and not upcoming.halt else "TENTATIVE")
     event.add("transp", "TRANSPARENT")
     event.add("categories", ["chaos", run.entry])

@@ -341,7 +341,7 @@ def _judgement(events: Iterable[AuditEvent]) -> Judgement | None:
 def _judge_check(judgement: Judgement | None) -> Iterator[CheckResult]:
     if judgement:
         yield CheckResult(
-            "affected vs. unaffected pods or instances", STATUS_OF_VERDICT[judgement.verdict], judgement.reason
+            "affected members compared with others", STATUS_OF_VERDICT[judgement.verdict], judgement.reason
         )
 
 

@@ -152,5 +152,5 @@ def _changes(fault: Fault, after: Json) -> list[str]:
     if before - now:
         changes.append(f"toxics removed by another client: {', '.join(sorted(before - now))}")
     if not after["enabled"]:
-        changes.append("the proxy was disabled by another client and left disabled")
+        changes.append("another client disabled the proxy, and the revert did not re-enable it")
     return changes

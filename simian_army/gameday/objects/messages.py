@@ -41,7 +41,7 @@ DENIALS: Mapping[str, str] = {
     "halt": "faults are halted in this namespace or fleet",
     "probes": "a probe configured for the fleet or the monkey is failing",
     "protected": "the namespace is protected",
-    "recovery": "an earlier failed run on this workload has not been analysed yet",
+    "recovery": "an earlier run on this workload failed, and an operator must record an analysis first",
     "select": "the target does not match the monkey's selector",
     "segment": "the monkey's `segment` setting excludes the target",
     "stuck": "an earlier fault could not be reverted",

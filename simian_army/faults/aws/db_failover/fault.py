@@ -83,7 +83,7 @@ class DbFailover(MomentaryFault):
     def inject(self, fault: Fault, mark: Mark) -> None:
         del mark  # a momentary fault leaves no mark
         failover = self._failover(fault)
-        with last_check("no failover was requested"):
+        with last_check("the failover was not started"):
             seen = self.observe(fault)
         if not seen.facts.get(UNTOUCHED):  # the API has no idempotency token, and a repeat would fail back
             raise failover.refusal(f"the target's state changed after the safety checks: {seen.detail}")
