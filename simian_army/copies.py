@@ -24,9 +24,10 @@ _REMOVE_MARK = {"op": "remove", "path": "/metadata/annotations/" + marks.ANNOTAT
 
 
 def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) -> Evidence | None:
-    """Remove every copy of the mark from the Deployment's ReplicaSets.
+    """Remove the fault's annotation (``mark``) from every ReplicaSet that inherited it from the target Deployment.
 
-    Return None when no copy is left. Otherwise, return evidence of what remains, so that the caller can try again.
+    Return None on success. If a copy remains or may still appear, return an ``Evidence`` that explains why, so that the
+    caller can try again.
     """
     if fault.target.kind != "deployment":
         return None

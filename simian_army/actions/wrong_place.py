@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 
 
 def still_open(fault: Fault, run: str, reason: str) -> str:
-    """Return the message for an active fault in another cluster, account or server. ``reason`` names both locations."""
+    """Return a message saying that a fault is still active in another cluster, account or server.
+
+    ``reason`` says where the fault was injected, and where this process is connected instead.
+    """
     force = simian("revert {} --force --reason TEXT", run)
     return (
         f"{fault.kind} on {fault.target} (run {run}) is still active: {reason}. "
@@ -51,9 +54,10 @@ def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
 
 
 def held_elsewhere(loaded: LoadedConfig) -> list[str]:
-    """Return a message for each active fault that neither the agent nor this process can reach.
+    """Return a message for each active fault that is in a cluster, account or server other than the connected one.
 
-    Return an empty list if the ledger or the platforms are unavailable, because a halt must work without them.
+    If an agent is running, its connections count instead of this process's. If the ledger or the platforms are
+    unavailable, return an empty list, because `simian halt` must work without them.
     """
     with suppress(SimianError), open_context(loaded) as context, ExitStack() as closing:
         held = [intent for intent, _ in context.ledger.open_faults() if IntentData.of(intent).is_held]

@@ -29,21 +29,27 @@ if TYPE_CHECKING:
     from simian_army.agent.agent import Agent
 
 MAX_AGE = 5.0
-"""The maximum age, in seconds, of the cached list of revisions, which is shared with rollout monitoring."""
+"""Seconds for which the list of workload revisions is reused. All tasks that watch rollouts share this cache."""
 
 CONTROLLER_DELAY = timedelta(minutes=1)
 """A revision that appears this soon after a fault begins or ends is assumed to have been caused by that fault."""
 
 LONGEST_ROLLOUT = timedelta(hours=1)
-"""How far back a new leader looks for a fault that may have caused a rollout that is already in progress."""
+"""The longest time that a rollout is assumed to take.
+
+A new leader may find a rollout already in progress. If the workload had a fault within this time, the fault may have
+caused the rollout, so no monkey runs after it.
+"""
 
 
 class AfterRollouts(Struct):
-    """Runs monkeys after completed rollouts; ``run_once`` polls for them. Create one instance per term as leader.
+    """Runs monkeys after a rollout completes. Create a new instance each time the agent becomes the leader.
 
-    - ``schedules``: the ``after: rollout`` schedules, by monkey name. ``zone`` is the time zone of their windows.
-    - ``_rolling``: the uids of workloads that have not settled on their new revision yet.
-    - ``_awaited``: the runs that are waiting for the ``rest`` period to end or their ``between`` window to open.
+    - ``schedules``: the ``after: rollout`` schedules, by monkey name.
+    - ``zone``: the time zone of those schedules.
+    - ``_rolling``: the uids of the workloads that are still rolling out.
+    - ``_awaited``: the runs that cannot start yet. A run waits until its workload has been stable for the schedule's
+      ``rest`` period, and the time is within the schedule's ``between`` window.
     """
 
     agent: Agent
@@ -86,7 +92,10 @@ class AfterRollouts(Struct):
             self._run_if_due(awaited, revisions.get(awaited.workload.id))
 
     def _find_rollouts(self, revisions: Mapping[str, Revision]) -> None:
-        """Track the workloads that are new or have a new revision. The first call also picks up ongoing rollouts."""
+        """Start tracking each workload that was created or got a new revision since the last call.
+
+        The first call also picks up the rollouts that are already in progress.
+        """
         numbers = {uid: revision.number for uid, revision in revisions.items()}
         if self._numbers is None:
             self._read_awaited()

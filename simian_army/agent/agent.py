@@ -83,17 +83,20 @@ class Agent(Struct):
     """One agent process of a fleet. Only the agent that holds the leader lease injects faults.
 
     - ``entries``: the configured monkeys by name.
-    - ``make_trigger`` creates the scheduler's trigger, which calls ``fire``, ``skip`` and ``failed``.
-    - ``make_approval_watcher`` creates the task that injects pending faults once they are approved.
-    - ``entry_for_step`` returns the monkey for a game day step, given the step's JSON from a request.
-    - ``settings`` holds the settings that a command's configuration must match in order to request a run.
-    - ``search_ahead`` prefetches the candidate targets for upcoming runs.
-    - ``make_immune_system`` makes the task that monitors workloads after faults and rollouts; None if it is off.
-    - ``make_rollout_watcher`` makes the task that runs monkeys after rollouts; None if no monkey uses it.
-    - ``make_announcer`` makes the task that notifies owners before runs; None if no monkey uses it.
-    - ``game_days`` runs GameDay objects; None if that feature is off.
+    - ``make_trigger``: creates the scheduler, which calls ``fire``, ``skip`` and ``failed``.
+    - ``make_approval_watcher``: creates the task that injects pending faults once they are approved.
+    - ``entry_for_step``: returns the monkey for a game day step, given the step's JSON from a request.
+    - ``settings``: the settings that a CLI command must share with this agent in order to request a run.
+    - ``search_ahead``: prefetches the candidate targets for upcoming runs.
     - ``audience``: the recipients of notifications.
-    - ``why_stopping`` is the reason recorded for the faults that are reverted when ``stopping`` is set.
+    - ``why_stopping``: the reason to record for the faults that are reverted at shutdown.
+
+    Each of the following fields is None if its feature is not in use:
+
+    - ``make_immune_system``: creates the task that monitors workloads after faults and rollouts.
+    - ``make_rollout_watcher``: creates the task that runs monkeys after rollouts.
+    - ``make_announcer``: creates the task that notifies the targets' owners before runs.
+    - ``game_days``: runs GameDay objects.
     """
 
     entries: Mapping[str, ConfiguredMonkey]
@@ -145,7 +148,10 @@ class Agent(Struct):
         return len(still_held)
 
     def _stand_by(self) -> datetime | None:
-        """Wait for the leader lease. Return the start time of the attempt that acquired it, or None on shutdown."""
+        """Keep trying to acquire the leader lease.
+
+        Return the time at which the successful attempt began, or None if the agent is stopped first.
+        """
         context, logged = self.context, set[bool]()
         # Read first: commands may see us as the leader, and send requests, before try_acquire() returns.
         tried_at = context.clock.now()
@@ -206,9 +212,9 @@ class Agent(Struct):
         return tasks
 
     def _recover(self, requests: RequestReader, leader_since: datetime) -> bool:
-        """Recover active faults once the ledger is readable, and handle the previous leader's unanswered requests.
+        """Take over the active faults and unanswered requests that the previous leader left behind.
 
-        Return False if the agent stops or loses the lease first.
+        Retry until the ledger is readable. Return False if the agent stops or loses the lease before then.
         """
         logged = False
         while True:
@@ -251,7 +257,7 @@ class Agent(Struct):
             self.engine.fire(entry, at, only=group)
 
     def _announced(self, name: str, at: datetime) -> AnnouncementGuard | None:
-        """Return a guard that allows only the faults that were announced to their owners for this run.
+        """Return a guard that restricts this run to the faults that the targets' owners were notified of in advance.
 
         If no fault was announced, skip the run and return None.
         """
@@ -282,7 +288,7 @@ class Agent(Struct):
         """Start a requested run in a worker thread.
 
         Raises:
-            UsageError: the request is invalid, or comes from a command with a different configuration.
+            UsageError: the request is invalid, or the sender's settings differ from this agent's.
         """
         verb = RequestData.of(request).verb
         if verb not in ("once", "test"):

@@ -1,4 +1,4 @@
-"""Notify target owners ahead of scheduled runs, for monkeys with ``announce``.
+"""Notify the targets' owners before each scheduled run of a monkey that has the ``announce`` setting.
 
 The announcement lists the faults that `simian plan` shows for the run, and the run may inject only those. See
 `core/announcements.py`.
@@ -48,10 +48,16 @@ AHEAD = timedelta(seconds=10)
 """Extra lead time for each announcement, to allow for the time that sending notifications takes."""
 
 MAX_DELAY = timedelta(minutes=1)
-"""How late an announcement may be sent, such as after a change of leader. Capped at half of ``announce``."""
+"""How late an announcement may be sent, for example after a change of leader, before the run is skipped.
+
+The delay may also never exceed half of the monkey's notice period (``announce``).
+"""
 
 COUNTED = timedelta(hours=1)
-"""How far before a run its forecast starts simulating other runs. The limit keeps frequent schedules cheap."""
+"""To predict a run's targets, the announcer first simulates the runs that are due up to this long before it.
+
+Without a limit, the simulation would be slow for monkeys that run frequently.
+"""
 
 BEGUN = frozenset({Phase.SKIPPED, Phase.FIRED})
 """A run with an event in one of these phases has already started or been skipped, so it needs no announcement."""
@@ -61,7 +67,7 @@ NAMED = 3
 
 
 class Announcer(Struct):
-    """Announces upcoming runs on each call of ``run_once``. Create a new instance for each term as leader.
+    """Notifies the targets' owners of upcoming runs. Create a new instance each time the agent becomes the leader.
 
     - ``upcoming``: yields a monkey's scheduled run times after a given time. ``zone`` is the fleet's time zone.
     - ``_decided``: the runs that no longer need an announcement, by monkey and time.
@@ -137,7 +143,10 @@ class Announcer(Struct):
         self.agent.skip(run.entry, run.at, reason)
 
     def _forecast(self, name: str, at: datetime) -> Forecast:
-        """Return what the run would inject, taking into account earlier announced runs on the same platform.
+        """Predict which faults monkey ``name`` will inject in its run at time ``at``.
+
+        Earlier runs can change the selection, so the prediction also simulates the preceding runs of all monkeys on
+        this platform that announce their faults.
 
         Raises:
             PlatformError, LedgerError: the targets or the ledger could not be read.
@@ -196,7 +205,7 @@ class Announcer(Struct):
 
 
 class AudienceGuard(Value):
-    """Deny a fault if no one would be notified of it, so that another target is chosen for the announcement."""
+    """Deny a fault if its announcement would reach no one, so that the monkey selects another target instead."""
 
     name: ClassVar[str] = GUARD
     temporary: ClassVar[bool] = True
@@ -216,7 +225,8 @@ class AudienceGuard(Value):
 class FaultsByOwner(NamedTuple):
     """The faults to announce to one set of owners, and the targets that those faults affect.
 
-    ``faults`` has one entry per fault kind and group. ``harmed`` is keyed by group, or by id for an ungrouped target.
+    - ``faults``: one fault for each combination of fault kind and group (workload).
+    - ``harmed``: one affected target per group, keyed by the group's name, or by the target's ID if it has no group.
     """
 
     faults: dict[AnnouncedFault, Fault]
@@ -224,9 +234,10 @@ class FaultsByOwner(NamedTuple):
 
 
 def _by_owners(faults: Iterable[Fault]) -> Mapping[tuple[str, ...], FaultsByOwner]:
-    """Group faults by the owners to notify.
+    """Group faults by the owners who must be notified of them.
 
-    A fault's own target is left out if it has no owner and the fault also harms other targets.
+    A fault can harm targets indirectly, as a node fault harms the node's pods. In that case, the direct target (the
+    node) is included only if it has an owner.
     """
     found: dict[tuple[str, ...], FaultsByOwner] = {}
     for fault in faults:

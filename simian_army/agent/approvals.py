@@ -32,7 +32,7 @@ POLL_INTERVAL = 2.0
 """Seconds between checks for approvals."""
 
 GUARD = "approval"
-"""The guard name recorded when a fault is not approved in time, or cannot be injected after its approval."""
+"""The name shown as the denying guard if a fault is not approved in time, or cannot be injected once approved."""
 
 
 class ApprovalWatcher(Struct):
@@ -74,10 +74,10 @@ class ApprovalWatcher(Struct):
         self._last_seq = last_seq
 
     def _handle(self, pending: PendingApproval, approvals: dict[ApprovalObject, Approval | None]) -> None:
-        """Inject a pending fault if it is approved, or deny it if it has expired.
+        """Inject a pending fault if it has been approved, or deny it if the deadline for approval has passed.
 
-        ``approvals`` caches the annotations read during the current ``run_once`` call, because several faults can share
-        one object.
+        An approval is an annotation on a Kubernetes object, and several faults can depend on the same object.
+        ``approvals`` caches the annotations, so that each object is read only once per ``run_once`` call.
         """
         too_late = self.engine.context.clock.now() >= pending.until
         if pending.annotated not in approvals and not too_late:

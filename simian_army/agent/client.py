@@ -22,7 +22,7 @@ COMMAND_TIMEOUT = timedelta(seconds=10)
 """How long a command waits for an agent to accept its request."""
 
 LOOK_EVERY, MISSED = 5.0, 30.0
-"""A waiting command checks for a running agent every ``LOOK_EVERY`` seconds.
+"""While a CLI command waits for the agent, it checks every ``LOOK_EVERY`` seconds that an agent is still running.
 
 The command gives up after ``MISSED`` seconds without an agent, which is long enough for a restart or a failover.
 """
@@ -62,10 +62,10 @@ class AgentWatch(Struct):
 
 
 class AgentClient(Value):
-    """Writes requests for the agent that holds the lease, and reads its responses.
+    """Sends requests from a CLI command to the running agent through the ledger, and reads the responses.
 
-    ``settings`` are the digests of this command's configuration (see ``compared_settings.py``). A request for a run
-    needs these digests. A request for a revert does not, because reverting is always safe.
+    ``settings`` holds digests of the command's settings. The agent starts a run only if they match its own (see
+    ``compared_settings.py``). They are not needed to request a revert, because reverting is always safe.
     """
 
     ledger: Ledger

@@ -17,9 +17,10 @@ from simian_army.core.values import Value
 
 
 class ComparedSettings(Value):
-    """The digests of the settings that a command and the agent must agree on, by key (such as ``safety``).
+    """The settings that must be the same in a CLI command and in the agent before the command may request a run.
 
-    ``file`` is the configuration's absolute path.
+    ``digests`` maps each configuration key, such as ``safety``, to a hash of its value. ``file`` is the absolute path
+    of the configuration file.
     """
 
     file: str
@@ -50,7 +51,7 @@ class ComparedSettings(Value):
 def other_settings(agent: str, different: Sequence[str], advice: str = "use the agent's file") -> UsageError:
     """Return the error for a run that is refused because the command's settings differ from the agent's.
 
-    ``agent`` is a phrase that names the agent's configuration file.
+    ``agent`` is the first sentence of the message, such as "the agent NAME is using FILE".
     """
     why = f"Your file has different settings for {join_first(different, 4)}, so nothing was started"
     return UsageError(f"{agent}. {why}: {advice}, or add --dry-run to preview the run with your file")

@@ -25,15 +25,15 @@ if TYPE_CHECKING:
     from simian_army.ledger.ledger import SqlLedger
 
 TAKEOVER = timedelta(seconds=10)
-"""How long a command waits for the agent to load a file that has just changed."""
+"""How long a CLI command waits for the agent to reload a configuration file that has just been edited."""
 
 
 RECENT = timedelta(seconds=30)
-"""``other_configuration`` assumes that an agent is running if the agent renewed its lease within this time."""
+"""An agent that renewed its lease within this time is assumed to be running. Used by ``other_configuration``."""
 
 
 class FleetAccess(Value):
-    """The dependencies that a process needs to find the fleet's leader and to publish its own configuration.
+    """Everything that a process needs to look up the fleet's leader, or to record its configuration in the ledger.
 
     ``settings`` come from the process's own configuration. ``spool`` buffers events while the ledger is unreachable.
     """
@@ -69,7 +69,7 @@ def _publish(fleet: FleetAccess, data: ConfigData) -> None:
 
 
 class ConfigInForce(Value):
-    """An agent's active configuration, compared with this command's.
+    """The configuration that the running agent uses, and how it compares with the one that this process loaded.
 
     - ``file``: the configuration's path on the agent's machine.
     - ``since``: when the agent loaded the configuration.
@@ -110,9 +110,10 @@ class ConfigInForce(Value):
 
 
 class Leader(Value):
-    """The process that holds the fleet's lease: an agent, or a command that injects faults itself.
+    """The process that holds the leader lease: an agent, or a command such as `simian once` if no agent is running.
 
-    ``config`` is None if the leader does not publish its configuration, as in earlier versions.
+    ``config`` is None if the leader has not recorded its configuration in the ledger. Older versions of Simian Army
+    never do.
     """
 
     holder: Mapping[str, Any]
@@ -167,9 +168,10 @@ def config_in_force(fleet: FleetAccess, holder: Mapping[str, Any]) -> ConfigInFo
 
 
 def other_configuration(fleet: FleetAccess) -> str:
-    """Describe how the running agent's configuration differs from this command's; empty if no difference is known.
+    """Describe how the running agent's configuration differs from the one that this process loaded.
 
-    Unlike ``find_leader``, this function does not wait for the lease to be renewed.
+    Return an empty string if no difference is known. Unlike ``find_leader``, this function does not wait for a lease
+    renewal to confirm that the agent is alive.
     """
     with suppress(SimianError, ValueError):
         holder = fleet.lease.holder()
@@ -181,11 +183,11 @@ def other_configuration(fleet: FleetAccess) -> str:
 
 
 def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
-    """Return a client for requesting a live run from the agent; None if no agent is running.
+    """Return a client for asking the agent to start a run, or None if no agent is running.
 
     Raises:
-        UsageError: the agent's configuration differs or is unknown.
-        Refused: the leader is another command.
+        UsageError: the agent's settings differ from this process's, or the agent has not published them.
+        Refused: another `simian` command, rather than an agent, holds the leader lease.
         SimianError: the check for a running agent failed.
     """
     agent = find_leader(fleet)

@@ -1,4 +1,7 @@
-"""Publish a read-only monkey's findings as policy reports, and notify owners when their findings change."""
+"""Publish the findings of monkeys that only inspect targets and inject no faults.
+
+The findings are written as policy reports, and a target's owners are notified when a problem appears or is resolved.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +75,9 @@ class Problem(Value):
 def changed_findings(
     ledger: Ledger, event_factory: EventFactory, run: Run, findings: Iterable[Finding]
 ) -> Iterator[AuditEvent]:
-    """Yield an event for each owner whose findings have changed since the last run that checked all targets.
+    """Yield an event for each owner whose targets have new or resolved problems.
+
+    ``findings`` are compared with those of the monkey's last run that checked all targets.
 
     Raises:
         LedgerError: the previous run cannot be read.

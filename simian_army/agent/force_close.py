@@ -90,7 +90,11 @@ class ForceClose(Value):
 
 
 def leftovers(kind: FaultKind, platform: Platform, fault: Fault, run: str) -> Iterator[str]:
-    """Describe what a fault has left on its target: its effect, each changed field, and the fault's signed mark."""
+    """Yield lines of text that describe what an unreverted fault has left on its target.
+
+    The lines cover the fault's effect, each field that it changed, and its mark (the signed annotation or tag that
+    records the fault on the target).
+    """
     try:
         obj = cast("ObjectGetter", platform).get(fault.target)
         if obj is None:

@@ -18,7 +18,7 @@ class Progress(Value):
     - ``unfinished``: why the rollout is not complete; empty if it is.
     - ``is_untouched``: the old pods still serve all traffic.
     - ``plans_gap``: the strategy stops all old pods before it starts a new one.
-    - ``is_draining``: a ``Recreate`` Deployment is stopping its old pods. It gets its new revision only afterwards.
+    - ``is_draining``: a ``Recreate`` Deployment is still stopping its old pods, so it has no new revision number yet.
     """
 
     serving: int = 0

@@ -31,7 +31,7 @@ TOO_OLD = timedelta(seconds=30)
 """A run request that was sent to a previous leader is ignored if it is older than this."""
 
 STOP_TIMEOUT = 5.0
-"""Seconds that an exiting command waits for a response that is still being written."""
+"""Seconds that a CLI command waits on exit for its background thread to finish responding to a request."""
 
 
 class RequestHandler(Value):
@@ -54,7 +54,10 @@ class RequestHandler(Value):
         self.recovery.fault_holder.end(_run_id(request), reason)
 
     def revert(self, request: AuditEvent) -> None:
-        """Revert the requested faults, including any left by a crash, and respond with those that remain active."""
+        """Handle a request to revert faults, including any that a crashed process left behind.
+
+        The response lists the faults that are still active.
+        """
         context = self.recovery.context
         try:
             self.recovery.run_once()
@@ -93,11 +96,12 @@ def _run_id(request: AuditEvent) -> str:
 
 
 class RequestReader(Struct):
-    """Reads and dispatches the requests to this leader.
+    """Polls the ledger for requests from CLI commands, and passes each one to its handler.
 
-    - ``begin_other`` starts work that only an agent accepts, such as a run, or raises an error.
-    - ``start`` handles a slow request, either inline or in another thread.
-    - ``_last``: the ledger row that was read last.
+    - ``begin_other``: called for every request except a revert or a force-close. In an agent, it starts the requested
+      run. In any other process, it raises an error.
+    - ``start``: calls the handler for a revert or a force-close. These can be slow, so it may use another thread.
+    - ``_last``: the number of the last ledger row that was read.
     """
 
     handler: RequestHandler
@@ -108,8 +112,8 @@ class RequestReader(Struct):
     def answer_earlier(self, leader_since: datetime) -> None:
         """Respond to requests that the previous leader left unanswered. Call this once, after crash recovery.
 
-        A request is not executed if it predates ``leader_since``, or if the command that sent it has stopped waiting.
-        Revert requests are the exception: however old, they are executed if a fault that predates them is still active.
+        A request is not executed if it was sent before ``leader_since``, or if its sender has stopped waiting. The
+        exception is a revert request, which never expires while a fault that began before it is still active.
 
         Raises:
             LedgerError: the ledger cannot be read.

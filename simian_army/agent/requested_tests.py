@@ -21,7 +21,10 @@ _KINDS = ("deployment", "rollout", "statefulset", "daemonset")
 def entry_for_test(
     kinds: FaultKinds, workload: str = "", params: Json = NOTHING, seconds: float = 0.0
 ) -> ConfiguredMonkey:
-    """Return a monkey that tests ``workload`` (such as ``shop/web`` or ``rollout shop/web``) within ``seconds``.
+    """Return the monkey that runs `simian test` on a workload.
+
+    ``workload`` is a name such as ``shop/web`` or ``rollout shop/web``, and ``seconds`` is the time limit for the
+    tests.
 
     Raises:
         UsageError: no cluster is configured.

@@ -68,7 +68,7 @@ class Release(Value):
 
 
 class Revision(Value):
-    """A workload with its newest release.
+    """A snapshot of a workload: its newest release, and how far that release has been rolled out.
 
     - ``rolls_out``: some of the workload's pods do not run this revision yet, or the rollout has failed.
     - ``rests``: all pods run this revision and are available. While a single pod is being replaced, both ``rests`` and
@@ -168,7 +168,10 @@ class RevisionReader(Struct):
         return [revision for revision in found if revision]
 
     def _kept_releases(self, kind: str, workloads: Sequence[Target]) -> Mapping[str, Sequence[Release]]:
-        """Return each workload's revision history by uid, for kinds whose status has no reliable revision."""
+        """Return each workload's revision history, keyed by the workload's uid.
+
+        This is needed for the workload kinds that do not reliably report their current revision in ``status``.
+        """
         listed: Callable[[str], Mapping[str, Kept]] = cache(partial(_kept_by_owner, self.cluster, kind))
         earlier, found = self._releases.get(kind, {}), {}
         for workload in workloads:
@@ -242,10 +245,11 @@ def pod_hash_of(replica_set: Json) -> str:
 
 
 def name_revision(cluster: Kubernetes, revision: Revision) -> tuple[str, bool]:
-    """Return the name of a revision's ReplicaSet or ControllerRevision, and whether it is the workload's newest.
+    """Return ``(name, is_newest)`` for the ReplicaSet or ControllerRevision that stores this revision.
 
-    A normal rollout creates a new object, whereas ``kubectl rollout undo`` reuses an earlier one. A Deployment gives
-    the reused object a new revision number.
+    ``is_newest`` is True if the workload has no such object that was created later. A normal rollout creates a new
+    object, whereas ``kubectl rollout undo`` reuses an old one. The revision number would not show the
+    difference, because a Deployment renumbers the reused object.
 
     Raises:
         PlatformError: the revisions cannot be listed, or this revision is not among them.

@@ -15,7 +15,9 @@ from simian_army.core.values import Value, replace
 
 
 def for_one_fault(entry: ConfiguredMonkey, fault: str, kinds: Mapping[str, FaultKind]) -> ConfiguredMonkey:
-    """Return a copy of the monkey that proposes only the fault kind ``fault``; the same monkey if ``fault`` is empty.
+    """Return a copy of the monkey that injects only the named kind of fault.
+
+    If ``fault`` is empty, return the monkey unchanged.
 
     Raises:
         UsageError: the monkey has no such fault; the message suggests the closest one.
@@ -57,7 +59,10 @@ class SingleFaultMonkey(Value):
         return group_pace_of(self.monkey)(members)
 
     def propose(self, candidates: Sequence[Target], rng: Random) -> Iterable[Fault | Finding]:
-        """Yield the wrapped monkey's proposals whose main or alternative fault is of this kind."""
+        """Yield only the faults of the chosen kind from the wrapped monkey's proposals.
+
+        If a proposal lists that kind as an alternative (``Fault.instead``), yield the alternative.
+        """
         for proposal in self.monkey.propose(candidates, rng):
             if isinstance(proposal, Fault):
                 faults = [fault for fault in (proposal, *proposal.instead) if fault.kind == self.kind]

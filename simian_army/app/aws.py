@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def connect_aws(loaded: LoadedConfig, section: sections.Aws, clock: Clock, embedded_url: str = "") -> Aws:
-    """Return the AWS platform for the configured accounts, or for the embedded AWS at the given address."""
+    """Connect to the configured AWS accounts, or to the emulator at ``embedded_url`` in embedded mode."""
     settings = loaded.settings
     regions, endpoint = ((REGION,), embedded_url) if section.embedded else (section.regions, section.endpoint)
     aws_settings = AwsSettings(

@@ -64,7 +64,10 @@ class _WindowBuilder(Value):
     feeds: dict[tuple[object, ...], CalendarFeed] = field(default_factory=dict)
 
     def windows(self, sections: Sequence[BlackoutSection]) -> tuple[BlackoutWindow, ...]:
-        """Return the blackout windows for these sections, one for each entry in a section's ``daily``."""
+        """Convert blackout sections of the configuration to windows.
+
+        A section that lists several time ranges under ``daily`` gets one window for each range.
+        """
         return tuple(
             replace(window, daily=daily)
             for section in sections

@@ -1,4 +1,4 @@
-"""Build the application: the fleet from `fleet.py`, plus the engine and recovery."""
+"""Build the full application by adding fault injection and crash recovery to the ``Fleet`` from `fleet.py`."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 class App(Fleet):
-    """A fleet that can inject faults.
+    """A ``Fleet`` extended with the components that inject and revert faults.
 
     ``engine`` injects faults and tracks them while they are active. ``recovery`` finds the faults that a crash left
     behind, and ``force_close`` closes the faults that cannot be reverted.
@@ -126,7 +126,7 @@ def _health(platforms: Mapping[str, Platform], target: Target) -> Health:
 
 
 def _groups_health(platforms: Mapping[str, Platform]) -> Callable[[str, Sequence[str]], Mapping[str, Health]]:
-    """Return a function that reads the health of groups, given a platform name and the group names."""
+    """Return a function that takes a platform name and group (workload) names, and returns each group's health."""
     surveys = {name: survey_of(platform) for name, platform in platforms.items()}
 
     def groups_health(platform: str, groups: Sequence[str]) -> Mapping[str, Health]:

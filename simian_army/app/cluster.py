@@ -37,8 +37,8 @@ def kubernetes_of(platforms: Mapping[str, Platform]) -> Kubernetes | None:
 def cluster_settings(loaded: LoadedConfig, url: str = "", home: str | None = None) -> ClusterSettings:
     """Return the settings of the configured cluster.
 
-    ``url`` is the address of an embedded cluster. ``home`` is the namespace of the fleet's own pods, and defaults to
-    this pod's namespace.
+    ``url`` is the address of the embedded (simulated) cluster, if one is used. ``home`` is the namespace in which
+    Simian Army itself runs, and defaults to this pod's namespace.
 
     Raises:
         UsageError: no cluster is configured.
@@ -84,7 +84,7 @@ def only_namespaces(loaded: LoadedConfig) -> tuple[str, ...] | None:
 
 
 def needs_zones(settings: Settings) -> bool:
-    """Return True if a budget, segment or selector depends on a target's zone, region or node."""
+    """Return True if the configuration selects targets, or limits faults, by zone, region or node."""
     budgets = (settings.safety.budget, *(monkey.budget for monkey in settings.monkeys))
     return (
         any(budget.per_zone is not None or budget.per_region is not None for budget in budgets)

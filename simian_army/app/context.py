@@ -188,7 +188,7 @@ def actor() -> str:
 
 
 def fleet_key(loaded: LoadedConfig) -> bytes:
-    """Return the secret key that signs the ledger, the watchdog's records and the marks on targets."""
+    """Return the secret key that signs the ledger, the watchdog's records, and the fault annotations and tags."""
     return loaded.settings.key.get_secret_value().encode()
 
 

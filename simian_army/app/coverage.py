@@ -47,9 +47,9 @@ TESTABLE_KINDS = ("deployment", "rollout")
 FACTS = (POD_LABELS, REVISION, "replicas")
 
 WITHOUT_MONKEY = ((DEFAULT_USE, DEFAULT_FAULT), (RESILIENCE, TEST_POD))
-"""The (monkey type, fault) pairs whose opt-in is checked on every Kubernetes workload.
+"""The faults that game days and `simian test` can inject without a configured monkey, as (monkey type, fault) pairs.
 
-Game days and `simian test` can inject these faults even if no monkey is configured for them.
+The coverage table always checks whether a Kubernetes workload has opted in to these faults.
 """
 
 NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled"
@@ -58,10 +58,11 @@ _new_scene = constructor(Scene)
 
 
 def read_coverage(fleet: Fleet) -> Coverage:
-    """Return the state of every test and fault on every workload.
+    """Return the coverage table, which shows the status of each test and fault for each workload.
 
-    On Kubernetes, the workloads are those in the configured namespaces. On other platforms, they are the groups that a
-    monkey finds. Namespaces, regions and platforms that cannot be read are listed in ``gaps``.
+    On Kubernetes, the table lists all workloads in the configured namespaces. On other platforms, it lists the target
+    groups that the monkeys find. Namespaces, regions and platforms that cannot be read are reported in
+    ``Coverage.gaps``.
 
     Raises:
         PlatformError: no platform could be read.
@@ -152,7 +153,10 @@ class _ConfiguredFault(Value):
     matches: Callable[[Target], bool]
 
     def applies_to(self, candidate: _Candidate) -> bool:
-        """Return whether the fault can test a workload, directly or through its nodes, Services or configuration."""
+        """Return whether this kind of fault can affect the workload.
+
+        The effect may be indirect, through the workload's nodes, Services or configuration.
+        """
         if self.entry.platform.name != candidate.workload.platform:
             return False
         is_indirect = _on_kubernetes(self.entry) and self.target_kind not in (
@@ -164,7 +168,10 @@ class _ConfiguredFault(Value):
         return is_indirect or self.target_in(candidate) is not None
 
     def target_in(self, candidate: _Candidate) -> Target | None:
-        """Return the workload or its representative member, whichever this fault can target; None if neither."""
+        """Return the object that this fault would target: the workload itself, or a sample member such as a pod.
+
+        Return None if the fault targets some other kind of object.
+        """
         return next((each for each in (candidate.member, candidate.workload) if each.kind == self.target_kind), None)
 
     def may_select(self, candidate: _Candidate) -> bool:
@@ -259,7 +266,10 @@ class _Table(Value):
         return Cell("never run", f"monkey {entry.name} is in dry-run mode" if self.context.is_dry_run(entry) else "")
 
     def _lasting_denial(self, fault: _ConfiguredFault, target: Target) -> Verdict | None:
-        """Return a permanent denial, which results from the configuration or the manifest; None if there is none."""
+        """Return the verdict of a guard that always denies this fault, or None if no guard does.
+
+        Such a denial lasts until the configuration or the workload's manifest is changed.
+        """
         scene, guards = self._scene(fault.entry.use, fault.entry.name, fault.kind, target), self.context.guards
         verdicts = (ask_guard(guard, scene) for guard in guards.early if guard.name not in guards.temporary)
         denial = next((verdict for verdict in verdicts if not verdict.allowed), None)

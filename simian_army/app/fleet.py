@@ -1,7 +1,7 @@
-"""Build the components that select and check faults: platforms, faults, monkeys and guards.
+"""Build the components that select and check faults: platforms, fault kinds, monkeys and guards.
 
-Read-only commands need nothing else. Read `build_fleet` from top to bottom: each step uses the results of the steps
-before it. The one exception is `TimeLeft`, which is created first and gets its halt reader later.
+These are all that a read-only command needs. `build_fleet` creates them in dependency order. The one exception is
+`TimeLeft`, which depends on the halt reader but is created first, so the reader is assigned to it later.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 
 class Fleet(Value):
-    """The fleet as its configuration describes it.
+    """The components of one Simian Army installation (a fleet), built from its configuration.
 
     - ``context``: configuration, ledger, lease and clock.
     - ``connected``: the platforms.
@@ -134,7 +134,11 @@ def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.
 def _measuring(
     context: Context, connected: ConnectedPlatforms, kinds: FaultKinds, closing: ExitStack
 ) -> tuple[ProbesGuard | None, Mapping[str, Measure], Mapping[str, ComparisonSettings]]:
-    """Return the `probes` guard, and the steady states and judges keyed by monkey name."""
+    """Build the components that measure the targets' health.
+
+    Return the `probes` guard, each monkey's steady-state monitor, and each monkey's metric comparison (``judge``)
+    settings. If none of these is configured, return None and two empty mappings.
+    """
     settings = context.loaded.settings
     if not (settings.safety.probes or any(monkey.steady_state or monkey.judge for monkey in settings.monkeys)):
         return None, {}, {}

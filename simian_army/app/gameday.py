@@ -83,9 +83,9 @@ def open_steady_states(
 
 @contextmanager
 def open_monitors(context: Context, build: Callable[[ProbeRunner], Mapping[int, Measure]]) -> Iterator[SteadyStates]:
-    """Yield monitors for the steady states that ``build`` returns.
+    """Yield a function that creates the steady-state monitor for a game day step.
 
-    ``build`` returns the steady states by step number, with 0 for the game day as a whole.
+    ``build`` returns the probes to run, keyed by step number. Key 0 holds the probes for the whole game day.
     """
     clock, outbox = context.clock, Outbox(context.ledger, context.spool)
     with closing(ProbeRunner(clock)) as runner:

@@ -68,7 +68,7 @@ class GuardInputs(Value):
 
     @property
     def own_opt_in(self) -> Mapping[str, bool]:
-        """Maps each fault kind to whether it requires a separate opt-in label."""
+        """For each fault kind, whether a target must opt in to that fault specifically, with a separate label."""
         return LazyMapping(self.kinds, lambda name: bool(self.kinds.options[name].own_opt_in))
 
     @property
@@ -137,7 +137,7 @@ def configured_identities(settings: Settings) -> dict[str, frozenset[str]]:
 
 
 def _consent_labels(safety: Safety) -> tuple[ForeignLabel, ...]:
-    """Return the labels and annotations from other tools that also count as an opt-in."""
+    """Return the third-party labels and annotations that also opt a target in to faults (``safety.opt_in.also``)."""
     return tuple(
         ForeignLabel(label.key, label.value, label.faults, bool(label.annotation), label.on_workload)
         for label in safety.opt_in.also

@@ -1,4 +1,7 @@
-"""Build the sources that can halt the fleet: the ledger, a file and, in a cluster, a ConfigMap and namespaces."""
+"""Set up the places that are checked for a halt (an emergency stop).
+
+A halt can be set in the ledger or in a local file. In a cluster, it can also be set in a ConfigMap or on a namespace.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +46,7 @@ def halt_reader(context: Context, platforms: Mapping[str, Platform]) -> HaltRead
 def open_halts(
     loaded: LoadedConfig, context: Context | None = None, clock: Clock | None = None
 ) -> Iterator[HaltReader]:
-    """Open the fleet's halt sources, for a command that does not build the application.
+    """Yield a reader that checks whether the fleet is halted, for commands that do not need a full ``App``.
 
     If no ``context`` is given, this function opens the ledger itself. If the ledger is down, the other sources still
     work.

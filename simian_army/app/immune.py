@@ -72,7 +72,10 @@ def _own_steady_states(app: App) -> Iterator[RolloutSteadyState]:
 
 
 def _hook(app: App, section: HookSection) -> Hook:
-    """Return the webhook that is called for failed rollouts. The agent restarts if one of its secrets changes."""
+    """Return the webhook to call when a rollout fails.
+
+    The webhook's secrets are read only once, because the agent restarts when they change.
+    """
     headers = {name: value.get_secret_value() for name, value in section.headers.items()}
     credentials = partial(Credentials.of, section.url, section.bearer.get_secret_value(), headers)
     ca = str((app.context.loaded.file.parent / section.ca).absolute()) if section.ca else ""

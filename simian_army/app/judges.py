@@ -1,4 +1,7 @@
-"""Build the `probes` guard, and the monkeys' judges, which compare a group's affected and unaffected members."""
+"""Build the `probes` guard and the monkeys' judges.
+
+A judge compares the metrics of the targets that have a fault with those of the unaffected targets in the same group.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,11 @@ from simian_army.safety.probes_guard import ProbesGuard
 def probes_and_judges(
     context: Context, connected: ConnectedPlatforms, kinds: FaultKinds, closing: ExitStack
 ) -> tuple[ProbesGuard, Mapping[str, Measure], Mapping[str, ComparisonSettings]]:
-    """Return the `probes` guard, and the steady states and judges keyed by monkey name."""
+    """Build the components that measure the targets' health.
+
+    Return the `probes` guard, each monkey's steady-state monitor, and each monkey's metric comparison (``judge``)
+    settings. Both mappings are keyed by monkey name.
+    """
     runner, factory = ProbeRunner(context.clock), ProbeFactory(SecretReader(context.loaded), context.clock, connected)
     closing.callback(runner.close)
     judges = comparisons(factory)
@@ -34,7 +41,7 @@ def probes_and_judges(
 
 
 def comparisons(factory: ProbeFactory) -> dict[str, ComparisonSettings]:
-    """Return the settings with which each judge compares affected and unaffected members, by monkey name."""
+    """Return the metric comparison settings of each monkey that has a ``judge`` section, keyed by monkey name."""
     return {
         monkey.name: comparison_settings(factory, f"monkeys[{number}].judge", monkey.judge, monkey.hold)
         for number, monkey in enumerate(factory.reader.loaded.settings.monkeys)
@@ -45,9 +52,10 @@ def comparisons(factory: ProbeFactory) -> dict[str, ComparisonSettings]:
 def comparison_settings(
     factory: ProbeFactory, key: str, section: JudgeSection, planned: timedelta
 ) -> ComparisonSettings:
-    """Return the settings for a judge's comparison.
+    """Convert a ``judge`` section of the configuration to the settings for comparing metrics.
 
-    ``planned`` is the comparison's planned duration, and ``key`` is the configuration key of ``section``.
+    ``key`` is the section's path, such as ``monkeys[0].judge``. ``planned`` is how long the comparison is meant to
+    last.
     """
     return ComparisonSettings(
         source=_metric_source(factory, key, section),
@@ -62,7 +70,10 @@ def comparison_settings(
 
 
 def with_judges(guard: ProbesGuard, comparisons: Mapping[str, ComparisonSettings], kinds: FaultKinds) -> ProbesGuard:
-    """Add the monkeys' judges to the `probes` guard, so that it denies faults that a judge could not evaluate."""
+    """Return a copy of the `probes` guard that also denies a fault if the monkey's ``judge`` could not evaluate it.
+
+    For example, an instantaneous fault leaves no time to compare metrics.
+    """
 
     def check(comparison: ComparisonSettings, fault: Fault, group: Sequence[Target]) -> str:
         if not kinds[fault.kind].reversible:

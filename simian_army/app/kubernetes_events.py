@@ -39,7 +39,8 @@ def kubernetes_events(
 ) -> Iterator[Listener]:
     """Yield a listener that writes Kubernetes Events about faults. On exit, wait a few seconds for pending Events.
 
-    ``read_run`` returns a run's ledger events. If it is omitted, the listener must receive every event of the run.
+    The listener calls ``read_run`` to look up a run's earlier events in the ledger. If you omit ``read_run``, pass
+    every event of the run to the listener.
     """
     lock = threading.Lock()
     writers: list[EventWriter] = []

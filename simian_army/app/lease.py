@@ -26,7 +26,11 @@ if TYPE_CHECKING:
 
 
 class LeasePlace(Value):
-    """The inputs for opening a lease: its possible locations (the ledger's URL or a lock file) and the holder name."""
+    """Where the leader lease can be stored, and who is acquiring it.
+
+    ``ledger`` is the database URL, ``lock`` is the path of the lock file, and ``actor`` is the name to record as the
+    holder.
+    """
 
     ledger: str
     lock: Path
@@ -56,7 +60,7 @@ def day_locks_of(fleet: str, url: str, file: Path, actor: str, clock: Clock) -> 
 
 
 def uses_kubernetes_lease(loaded: LoadedConfig) -> bool:
-    """Return whether the lease is a Kubernetes Lease, which does not depend on the configured ledger."""
+    """Return whether leader election uses a Kubernetes Lease, rather than a lock that is tied to the ledger."""
     cluster = loaded.settings.platforms.kubernetes
     return bool(loaded.settings.leader.namespace) or (cluster is not None and cluster.context == IN_CLUSTER)
 

@@ -39,7 +39,7 @@ def working_week(settings: Settings) -> WorkingWeek:
 
 
 def segments(settings: Settings) -> dict[str, Segment]:
-    """Return the subset of targets that each monkey is restricted to, for monkeys that have a segment."""
+    """Return the ``segment`` settings by monkey name. A segment restricts a monkey to a subset of its targets."""
     return {monkey.name: monkey.segment.as_value(Segment) for monkey in settings.monkeys if monkey.segment}
 
 
@@ -50,7 +50,7 @@ def stage_tracker(settings: Settings, ledger: Ledger) -> StageTracker:
 
 
 def due_after(settings: Settings, ledger: Ledger) -> DueAfter:
-    """Return the rule that gives priority to groups that have gone a long time without a fault."""
+    """Return the ``due_after`` rule, which makes monkeys prefer workloads that have not had a fault for a long time."""
     configured = {monkey.name: monkey.budget.due_after for monkey in settings.monkeys}
     by_monkey = {name: duration for name, duration in configured.items() if duration is not None}
     cluster_uid = settings.platforms.cluster_uid

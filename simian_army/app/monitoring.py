@@ -1,4 +1,4 @@
-"""Wire up the agent's monitoring: the health endpoints, and logs, metrics and notifications for events."""
+"""Set up the agent's health endpoints, logging, metrics and notifications."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def start_monitoring(loaded: LoadedConfig, log: Listener, clock: Clock | None = 
 
 
 def _find_password(ledger: str) -> str:
-    """Return the password in the ledger URL. If the URL is invalid, return the whole URL as the secret."""
+    """Return the password in the ledger URL, so that it can be redacted. If parsing fails, return the whole URL."""
     try:
         return parse_url(ledger).password
     except LedgerError:
@@ -104,7 +104,10 @@ class Monitoring:
 
     @contextmanager
     def reporting_coverage(self, fleet: Fleet) -> Iterator[None]:
-        """Add the fleet's coverage to the metrics while this agent is the leader."""
+        """Export metrics on how many workloads are tested, for the duration of the ``with`` block.
+
+        Only the leader reports these metrics.
+        """
         cache = CachedRead(partial(_count_coverage, fleet), self.clock)
 
         def latest() -> CoverageCounts | None:

@@ -100,9 +100,9 @@ def _load_monkey(
 def selectors_of(
     section: schema.MonkeyEntry, fleet: Sequence[schema.MonkeyEntry]
 ) -> tuple[tuple[Selector, ...], tuple[str, ...]]:
-    """Return a monkey's selectors and its optional target kinds.
+    """Return the selectors that find a monkey's targets, and the kinds of target that are optional.
 
-    A run skips an optional kind if targets of that kind cannot be read.
+    If targets of an optional kind cannot be listed, a run continues without them.
 
     Raises:
         PluginError: the monkey or one of its faults is not installed.
@@ -150,7 +150,9 @@ def schedule_of(section: schema.Schedule, week: WorkingWeek) -> Schedule:
 
 
 def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
-    """Return the pacing that decides which groups are due in each run, for monkeys with ``each_group``.
+    """Return the object that decides which groups (workloads) are due for a fault in each run.
+
+    It applies to monkeys with the ``each_group`` setting, which specifies how often each group gets a fault.
 
     Raises:
         ConfigError: a monkey's ``each_group`` conflicts with its schedule, or with per-target frequencies.

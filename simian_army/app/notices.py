@@ -20,7 +20,10 @@ if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
 
 COMMAND_GRACE = 15.0
-"""Seconds that a command waits for a notifier on exit. The first notification may need to import a library."""
+"""Seconds that a command waits on exit for its notifications to be sent.
+
+This includes time for a notifier to import its library on first use.
+"""
 
 
 def subscriptions_of(loaded: LoadedConfig, count: Callable[[str], None], clock: Clock) -> Sequence[Subscription]:

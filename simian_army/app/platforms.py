@@ -73,7 +73,7 @@ def connect(
 
 
 def load_faults(platforms: Mapping[str, Platform]) -> FaultKinds:
-    """Return every installed fault whose platform is connected.
+    """Return the installed fault kinds that can run on these platforms.
 
     Each fault is loaded when it is first looked up. A fault that fails to load is logged and omitted.
     """

@@ -1,4 +1,4 @@
-"""Build the HTTP server for rollout tools and pipelines, inside an agent or standalone for `simian serve`."""
+"""Build the HTTP API that rollout tools and CI/CD pipelines call. Both the agent and `simian serve` serve it."""
 
 from __future__ import annotations
 

@@ -125,9 +125,9 @@ def _ledgerless_revert(
 
 
 def _secret_backups(kubernetes: Kubernetes) -> list[LeftoverBackups]:
-    """Return the finder for Secret backups that faults have left behind, as a one-item list.
+    """Return a list with one object, which finds the backup copies of Secrets that faults have left behind.
 
-    If no configured fault changes Secrets, the list is empty, because no backups exist and this process lacks
+    Return an empty list if no configured fault changes Secrets. In that case, no backups exist, and this process has no
     permission to list Secrets.
     """
     settings = kubernetes.settings

@@ -212,10 +212,11 @@ def _find_events(
 
 
 def _find_targets(ledger: SqlLedger, name: str, run: str, since: datetime | None) -> set[tuple[str, str]]:
-    """Return (target ID, run ID) pairs for the named target or workload, even if it has since been deleted.
+    """Find the targets whose events concern the named target or workload, even if it has since been deleted.
 
-    An empty run ID stands for all runs. If the workload was affected by a fault on another target, such as a node, that
-    target is paired only with that fault's run ID. The search is limited to ``run`` and to the runs since ``since``.
+    Return (target ID, run ID) pairs. A direct match has an empty run ID, which means all runs. An indirect match, such
+    as a node whose fault affected the workload, has the ID of that fault's run. ``run`` and ``since`` narrow the
+    search.
     """
     if any(ledger.read({"target": name})):
         return {(name, "")}
@@ -363,7 +364,7 @@ def _analysis_text(event: AuditEvent) -> str:
 
 
 def _result_text(event: AuditEvent) -> str:
-    """Describe a fault's outcome: the target's recovery time if the fault passed, or else the recorded details."""
+    """Describe a fault's outcome. For a pass, give the target's recovery time if known; otherwise, give the details."""
     data = OutcomeData.of(event)
     word = outcome_word(event)
     if word != "passed":

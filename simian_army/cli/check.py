@@ -180,7 +180,10 @@ def _check_platforms(app: App) -> Iterator[Evidence]:
 
 
 def _check_health(app: App) -> Iterator[Evidence]:
-    """Run the health checks that precede a fault: the probes that do not depend on a target, and the judges."""
+    """Try out the configured health probes and metric comparisons (``judge``), as is done before each fault.
+
+    Probes that need a specific target are skipped.
+    """
     yield from check_probes(app.engine.context.guards)
     if app.engine.context.comparisons:
         yield from check_judges(app.engine.context, app.entries)

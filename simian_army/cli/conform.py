@@ -132,7 +132,10 @@ def _is_meant(name: str, target: Target) -> bool:
 
 
 def _check_platforms(config: Path, name: str) -> Findings:
-    """Check all targets on the configured platforms. Also read test coverage, unless a target ``name`` is given."""
+    """Check all targets on the configured platforms against the conformity rules, and return the findings.
+
+    The result also includes the fleet's test coverage, unless the user asked about a single target (``name``).
+    """
     with (
         open_context(read_config_for_reading(config)) as context,
         output.working("reading the targets ..."),

@@ -47,7 +47,7 @@ def coverage(
     config: ConfigFiles = DEFAULT_CONFIGS,
     as_json: AsJson = False,
 ) -> int:
-    """Show the latest result of each test and fault for every workload, and the open weaknesses. Changes nothing."""
+    """Show each workload's latest test and fault results, and its unresolved weaknesses. Nothing is changed."""
     if file and file.suffix.lower() not in (*HTML, *MARKDOWN):
         raise UsageError(f"--output {file}: the file name must end in .html or .md; for JSON, use --json")
     if fail_under is not None and not 0 <= fail_under <= 100:

@@ -280,10 +280,10 @@ def _named(queries: Sequence[str], releases: Releases) -> dict[str, str]:
 
 
 def _by_metric(option: str, texts: Sequence[str], measured: Measured, parse: Callable[[str], T]) -> dict[str, T]:
-    """Parse a repeatable ``[NAME=]VALUE`` option into a value for each metric.
+    """Parse a repeatable ``[NAME=]VALUE`` option, and return the value that applies to each metric.
 
-    A value given for the metric's name takes precedence, followed by a value given for its query's name, and then by a
-    value given without a name.
+    ``NAME`` can be a single metric, or a query that returns several. Without a name, the value applies to all metrics.
+    The most specific match wins.
     """
     queries, names = measured.queries, list(measured.affected)
     known = [*dict.fromkeys([*queries.values(), *names])]

@@ -40,7 +40,7 @@ from simian_army.engine.outcome import Candidates
 SHOWN = 10
 """The text output lists at most this many runs per monkey, and this many target groups."""
 GROUPS = 100
-"""The plan also checks the guards for target groups that no planned run selects, up to this many groups."""
+"""The maximum number of extra workloads to check against the guards, beyond those that the planned runs select."""
 LONGEST_REASON = 160
 """The maximum length of a denial reason, in characters. `simian why` prints the full text."""
 LONGEST_SEARCH = 15.0
@@ -275,10 +275,10 @@ def _print_frequencies(upcoming: UpcomingRuns) -> None:
 
 
 def refusals(runs: Sequence[Forecast], *, by_key: bool = False) -> list[dict[str, Any]]:
-    """Count the runs and targets that each guard denies.
+    """Return one row per guard, with the number of faults that it denies and the number of runs in which it does so.
 
-    Each row includes one example, and the most frequent denials come first. With ``by_key``, each configuration key of
-    a guard gets its own row, so that one limit does not hide another.
+    Each row includes one example, and the most frequent denials come first. A guard can enforce several settings. With
+    ``by_key``, each setting gets its own row, so that all the limits that cause denials are visible.
     """
     in_runs, counts = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
     examples: dict[tuple[str, str], dict[str, str]] = {}

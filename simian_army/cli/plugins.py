@@ -77,7 +77,7 @@ def _print_list(plugins: list[Plugin]) -> None:
 
 
 def _about(plugin: Plugin) -> str:
-    """Describe a plug-in with the first paragraph of its docstring and, unless it is built in, its package."""
+    """Return the first paragraph of a plug-in's docstring. For a third-party plug-in, add its package name."""
     if plugin.error:
         return f"cannot be used: {plugin.error} (from {plugin.origin})"
     text = plugin.about or first_paragraph(plugin.make)

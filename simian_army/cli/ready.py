@@ -31,7 +31,10 @@ if TYPE_CHECKING:
 EVERY = 2.0  # seconds between two checks, with --wait
 
 SHOWN = 3
-"""The maximum number of reasons to print for each suggested command; the rest are only counted."""
+"""How many reasons to list when a workload is not ready.
+
+The limit applies to each group of reasons that have the same fix. Any further reasons are only counted.
+"""
 
 COLORS = {"ready": "green", "not ready": "red", "unknown": "yellow"}
 

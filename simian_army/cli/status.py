@@ -65,7 +65,10 @@ def status(*, config: ConfigFiles = DEFAULT_CONFIGS, as_json: AsJson = False) ->
 
 
 def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
-    """Print the status of one fleet, and return its summary. ``brief`` suppresses all output except JSON."""
+    """Print the status of one fleet, and return a one-line summary.
+
+    If ``brief`` is True, no text is printed, but ``as_json`` still prints JSON.
+    """
     loaded = read_config_for_reading(file)
     with open_context(loaded) as context:
         with output.working("looking for a running agent ..."):
@@ -189,7 +192,7 @@ def _gone_targets(context: Context, pending: Sequence[PendingApproval]) -> froze
 
 
 def _exposures(context: Context, agent: Leader | None) -> dict[str, Exposure]:
-    """Return the current stage of each monkey that has ``stages``.
+    """Return the current stage of each monkey that uses ``stages`` to reach more targets after successful runs.
 
     The result is empty if the running agent's monkeys differ from those in this command's configuration.
     """
@@ -324,7 +327,7 @@ def _print_watchdog_errors(faults: Sequence[KnownFault]) -> None:
 
 
 def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]]:
-    """Yield the INTENDED event of each fault whose revert keeps failing, with the reason for the failure."""
+    """Yield each fault whose revert keeps failing, as its initial (INTENDED) ledger event and the revert's error."""
     for intent, phase in context.ledger.open_faults():
         if phase is Phase.STUCK:
             events = context.ledger.query(run=intent.run, phase=Phase.STUCK)

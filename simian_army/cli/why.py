@@ -115,7 +115,7 @@ def _resolve(report: WhyReport, name: str, not_covered: str, weaknesses: Sequenc
 
 
 def _platform(fleet: Fleet, parts: Sequence[PlaceAnswer]) -> str:
-    """Return the platform of the first monkey that finds a target in the requested namespace."""
+    """Return the name of the platform that the requested namespace is on, or "" if no monkey found a target there."""
     return next((fleet.entries[part.entry].platform.name for part in parts if part.found), "")
 
 
@@ -171,7 +171,11 @@ def find_receivers(settings: Settings, target: Target) -> list[str]:
 
 
 def _print_owner(target: Target, receivers: Sequence[str], commands: CommandBuilder | None) -> None:
-    """Print the target's owner and whether they are notified. ``commands`` is None if no notifier lists owners."""
+    """Print who owns the target, and whether the owner is notified of faults.
+
+    If the target has no owner, ``commands`` is used to suggest a command that sets one. Pass None if no notifier is
+    configured for specific owners.
+    """
     owner = next(iter(owners_of(target)), "")
     if owner and receivers:
         output.say(f"The target's owner ({owner}) is notified of faults through {' and '.join(receivers)}.")
@@ -198,7 +202,11 @@ class _Printer(Value):
         return [finding_data(each).data for each in self.weaknesses]
 
     def print_weaknesses(self, target: Target, *, has_answers: bool) -> None:
-        """Print the target's unresolved weaknesses. With ``--json``, each monkey's document already includes them."""
+        """Print the unresolved weaknesses that `simian test` found in the target.
+
+        With ``--json``, print nothing if ``has_answers`` is True, because the JSON that is printed for each monkey
+        already includes the weaknesses.
+        """
         if self.as_json:
             if not has_answers and self.weaknesses:
                 output.dump({"target": str(target), "weaknesses": self.weaknesses_json()})
@@ -259,7 +267,10 @@ class _Printer(Value):
         _print_changes(advice(answer, self.commands).changes, 2)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], denying: Sequence[str], approved: str) -> None:
-        """Print consecutive upcoming runs that have the same result, and any denials that apply then but not now."""
+        """Print one line for a series of upcoming runs that have the same result: the fault is allowed or denied.
+
+        Below that line, explain any denials that will apply in those runs but do not apply now.
+        """
         times = ", ".join(output.local(run.at, self.zone) for run in runs)
         result = f"denied by {', '.join(denying)}" if denying else f"allowed{approved}"
         output.say(f"  next {'runs' if len(runs) > 1 else 'run'}: {result}, at {times}")

@@ -1,1 +1,4 @@
-"""The web UI for watching, stopping and starting faults. ``server.py`` serves the views defined with ``model.py``."""
+"""The web UI for watching, stopping and starting faults.
+
+``model.py`` defines the types that pages are built from, and ``server.py`` serves the pages.
+"""

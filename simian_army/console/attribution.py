@@ -24,13 +24,13 @@ from simian_army.results.model import Result
 from simian_army.results.record import FaultRecord, read_record
 
 MARGIN = timedelta(minutes=5)
-"""A fault within this margin of the queried time is a match.
+"""A fault counts as a possible cause of an incident if it was active this close to the time that the user entered.
 
 The margin allows for delayed alerts, and for users who remember the time only roughly.
 """
 
 AROUND = timedelta(days=1)
-"""The window on each side of the queried time in which to list the workload's other faults.
+"""For context, the page also lists the workload's faults up to this long before or after the time of an incident.
 
 No fault has a planned duration longer than this.
 """
@@ -111,7 +111,10 @@ class PastFault(Value):
 
 
 def read_intents(ledger: SqlLedger, moment: datetime) -> list[AuditEvent]:
-    """Return the INTENDED events of faults that began near ``moment``, and of older ones that may have ended late."""
+    """Return the initial (INTENDED) ledger event of each fault that may have been active around ``moment``.
+
+    This includes much older faults that may have outlasted their deadline, for example because a revert kept failing.
+    """
     found = {}
     for intent in ledger.read({"phase": Phase.INTENDED}, since=moment - 2 * AROUND):
         if intent.at > moment + AROUND:
@@ -162,7 +165,10 @@ def identify(name: str, known: Sequence[Target]) -> Asked:
 def read_faults(
     ledger: SqlLedger, watchdog: WatchdogState, intents: Sequence[AuditEvent], asked: Asked, moment: datetime
 ) -> list[PastFault]:
-    """Return the faults that affected the targets in ``asked``, or that may have been active at ``moment``."""
+    """Read the full history of those faults in ``intents`` that are relevant to the user's search.
+
+    A fault is relevant if it affected the targets in ``asked``, or if it may have been active at ``moment``.
+    """
     late = _late_runs(ledger)
     wanted = [each for each in intents if asked.way_of(each) or each.run in late or _was_planned_for(each, moment)]
     found = []

@@ -17,7 +17,10 @@ MAX_AGE = 60.0
 """How long the list of workloads is cached, in seconds. New results in the ledger still appear immediately."""
 
 PATIENCE = 1.0
-"""How long a page waits for fresh coverage data, in seconds. A long wait would delay the page's stop buttons."""
+"""Seconds that a page waits for fresh coverage data.
+
+The wait is short, because the same page has the buttons that stop faults and must load quickly.
+"""
 
 MAX_ROWS = 100
 """The maximum number of rows to show. It is limited because the whole page is resent whenever a countdown changes."""
@@ -48,7 +51,10 @@ class CoverageSource(Value):
         self.cache.refresh(MAX_AGE, [self.console.context.ledger.last_seq(phase) for phase in RESULT_PHASES])
 
     def get(self) -> tuple[Coverage | None, str]:
-        """Return ``(coverage, "")``, or ``(None, error)`` if the read failed; ``(None, "")`` during the first read."""
+        """Return the cached coverage table and an error message, which is empty unless the read failed.
+
+        The table is None if the read failed, or if the first read has not finished yet.
+        """
         return self.cache.get(PATIENCE)
 
 

@@ -1,4 +1,4 @@
-"""Read state that can be slow to fetch: the leaders of the fleet and of game days, halts, and watchdog records.
+"""Fetch the slow parts of the console's data: the leader, running game days, halts and the watchdog's records.
 
 All open pages share the results. Nothing is read while no page is open, and a source that hangs delays a page only
 briefly.
@@ -50,7 +50,10 @@ class SharedReading(Struct, Generic[T]):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def begin(self) -> Callable[[], tuple[T | None, str]]:
-        """Start a read unless one is recent or in progress. Return a function that waits for its result or error."""
+        """Start a background read, unless one is in progress or the cached result is still fresh.
+
+        Return a function that waits for the read and returns ``(result, error message)``.
+        """
         with self._lock:
             if self._latest is None or (self._latest.done() and self.clock.monotonic() - self._begun >= FRESH):
                 self._latest, self._begun = in_background(self.read), self.clock.monotonic()
@@ -71,7 +74,11 @@ class SharedReading(Struct, Generic[T]):
 
 
 class FleetState(Value):
-    """The fleet's state outside the ledger. A field such as ``halts_error`` explains a failed read."""
+    """A snapshot of the fleet's leader, halts, watchdog records and unfinished game days.
+
+    ``forgotten`` lists previously used ledgers whose events are missing from the current one. If a value such as
+    ``halts`` could not be fetched, the matching field (``halts_error``) holds the error message.
+    """
 
     leader: Leader | None
     leader_error: str
@@ -120,7 +127,7 @@ class Readings(Value):
 
     @classmethod
     def of(cls, context: Context, platforms: Mapping[str, Platform] | None, closing: ExitStack) -> Readings:
-        """Set up the reads without connecting yet. Each connection is opened on first use, and closed by ``closing``.
+        """Create the console's data sources. Each connects on first use, and registers its cleanup with ``closing``.
 
         ``platforms`` are the agent's existing connections, if the console runs in an agent.
         """

@@ -22,7 +22,7 @@ MAY_NOT_START = "this console can only view and stop faults; to allow starting f
 class Console(Value):
     """The dependencies shared by all views.
 
-    - ``context``: the process's context, used for reading.
+    - ``context``: the configuration, ledger and clock that the views read from.
     - ``readings``: the cached state of the leader, halts and the watchdog.
     - ``agents_fleet``: the agent's fleet, if the console runs in an agent.
     - ``game_days``: the game day files that users can start from the console.
@@ -69,9 +69,9 @@ class Visit(Value):
 
     @property
     def context(self) -> Context:
-        """The console's context, with events attributed to the user who pressed the button.
+        """A copy of the console's context that records the user who pressed the button as the author of new events.
 
-        Use `open_context` to run faults or game days.
+        To run faults or game days, use `open_context` instead, because they need a separate lease and listeners.
         """
         context = self.console.context
         return replace(context, event_factory=replace(context.event_factory, actor=self.actor))

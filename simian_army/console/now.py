@@ -1,4 +1,8 @@
-"""The *now* view: active faults, who started them and when they end, plus recently ended faults and open tasks."""
+"""The console's home page (the *now* view).
+
+It shows each active fault with who started it and when it ends, as well as recently ended faults and items that need
+attention.
+"""
 
 from __future__ import annotations
 

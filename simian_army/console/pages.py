@@ -67,7 +67,10 @@ class Pages(Value):
 
 @cache
 def policy() -> str:
-    """Return the Content-Security-Policy, which allows only the console's own files and the reports' inline style."""
+    """Return the Content-Security-Policy header.
+
+    It allows only the console's own files, and the stylesheet that is embedded in HTML reports.
+    """
     inside = _environment().get_template("style.css").render()
     style = b64encode(hashlib.sha256(inside.encode()).digest()).decode()
     return (

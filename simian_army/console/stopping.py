@@ -27,7 +27,11 @@ MOST_LINES = 10
 
 
 class EndedFault(Value):
-    """How a fault ended. ``proof`` is the target's verified state, and ``why`` is the reason for a revert."""
+    """A fault that has ended, as the console displays it.
+
+    ``word`` is the outcome, such as "Reverted". ``proof`` gives the details, such as the target's verified state.
+    ``why`` is the reason for the revert, if there was one.
+    """
 
     number: int
     run: str

@@ -224,9 +224,10 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
 
 
 def _pods(fleet: Fleet, found: Sequence[Target]) -> Sequence[Target]:
-    """List all pods, unless ``found`` already contains pods.
+    """List the cluster's pods, or return nothing if ``found`` already contains pods.
 
-    Pods are needed even if no monkey targets them, because a fault on a node or Service also affects workloads.
+    The pods are used to resolve a workload's name. Users may search for a workload even if no monkey targets its pods,
+    because a fault on a node or Service can still affect it.
     """
     platform = fleet.platforms.get(KUBERNETES)
     if platform is None or any(target.kind == "pod" for target in found):

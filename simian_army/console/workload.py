@@ -1,4 +1,7 @@
-"""The page of one workload: its results with their plots, its weaknesses, its next run, and the analysis form."""
+"""The console page for one workload.
+
+It shows the workload's test results with charts, its weaknesses, its next run, and a form for analysing failed runs.
+"""
 
 from __future__ import annotations
 

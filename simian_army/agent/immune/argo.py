@@ -52,7 +52,7 @@ def is_under_way(found: Json) -> bool:
 
 
 def referenced_deployment(cluster: Kubernetes, rollout: Rollout, found: Json) -> dict[str, Any] | None:
-    """Return the Deployment that a Rollout's ``workloadRef`` takes its pod template from; None if there is none.
+    """Return the Deployment that supplies the Rollout's pod template through ``workloadRef``, if there is one.
 
     Raises:
         PlatformError: the Deployment cannot be read.
@@ -88,7 +88,9 @@ def prepare_abort(cluster: Kubernetes, rollout: Rollout) -> RollbackAction:
 
 
 def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment: Json | None) -> RollbackAction:
-    """Return the action that undoes a promoted rollout. Preparing it only reads from the cluster.
+    """Return an action that rolls back an Argo Rollout whose new release has already been promoted.
+
+    Nothing in the cluster changes until the action is run.
 
     Raises:
         Refused: the rollback is not allowed or not possible.
@@ -121,7 +123,10 @@ def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment:
 
 
 def _skip_steps(cluster: Kubernetes, rollout: Rollout, holder: Target, template: Json) -> None:
-    """Fully promote the Rollout, provided that ``holder`` (the Rollout or its Deployment) still has ``template``.
+    """Fully promote the Rollout, so that the restored pod ``template`` skips the rollout steps.
+
+    ``holder`` is the object that contains the pod template: the Rollout or its Deployment. The promotion is abandoned
+    if that object's template changes again.
 
     The controller clears ``promoteFull`` whenever it switches ReplicaSets. With ``antiAffinity`` the controller
     switches twice, first to the old ReplicaSet and then to a copy, so the flag must stay set for a while.

@@ -1,4 +1,4 @@
-"""Hand a failed rollout over to a pipeline with a webhook call.
+"""Call a webhook when a rollout fails, so that a CI/CD pipeline can roll it back.
 
 The body has the shape that GitHub's ``repository_dispatch`` requires: two top-level keys, and at most ten keys in
 ``client_payload``. GitLab's pipeline triggers accept any JSON.

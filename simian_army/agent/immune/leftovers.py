@@ -1,7 +1,7 @@
-"""Check a rollback for side effects.
+"""Find the problems that rolling back a pod template could leave behind.
 
-The check looks for objects that the rollback cannot restore, and for restored fields that later releases would not
-remove.
+A rollback does not restore the ConfigMaps and Secrets that the template uses. It can also bring back fields that a
+later `kubectl apply` or `helm upgrade` will not remove.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ MAX_NAMED = 5
 """The maximum number of objects or fields that a warning lists."""
 
 MAX_CHECKED = 20
-"""The maximum number of references looked up, so that a huge template cannot delay the rollback."""
+"""Look up at most this many ConfigMaps and Secrets, so that a huge pod template cannot delay the rollback."""
 
 _REFERENCES = {
     "ConfigMap": ("configMap.name", "configMapRef.name", "valueFrom.configMapKeyRef.name"),
@@ -102,9 +102,9 @@ def _removed_fields(old: object, new: object, path: str) -> Iterator[str]:
 
 
 def _children(value: object) -> dict[str, object]:
-    """Return an object's fields, or a list's named items.
+    """Return the children of a JSON value by path segment: ``.key`` for an object, and ``[name]`` for a list.
 
-    Lists without named items are skipped, because an update usually replaces them instead of merging them.
+    List items without a ``name`` are skipped, because an update usually replaces such lists instead of merging them.
     """
     if isinstance(value, list):
         return {f"[{item['name']}]": item for item in value if isinstance(item, dict) and "name" in item}

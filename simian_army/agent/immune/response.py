@@ -46,7 +46,7 @@ class RollbackPlan(Value):
 
 
 class Response(Value):
-    """Describes how a failed rollout was handled. ``has_restored`` is True if the old pods are being restored."""
+    """The outcome of handling a failed rollout. ``has_restored`` is True if the old pods are being brought back."""
 
     case: CaseRow
     text: str
@@ -93,7 +93,10 @@ class Responder(Value):
         return Response(case, "; ".join(filter(None, texts)), any(each.has_restored for each in done))
 
     def _record(self, watch: Watch, rollout: Rollout, plan: RollbackPlan, case: CaseRow) -> RollbackPlan:
-        """Record the intended rollback in the ledger, and return the part of the plan that may run.
+        """Record the rollback in the ledger before it starts, and return the plan to carry out.
+
+        A plan normally runs only once. If an Argo Rollout is retried and fails again, the returned plan repeats only
+        the abort, so that the webhook is not called twice.
 
         Raises:
             AlreadyThere: the plan has run before and must not be repeated.
@@ -128,7 +131,7 @@ class Responder(Value):
         )
 
     def _case(self, watch: Watch, rollout: Rollout, reason: str) -> CaseRow:
-        """Return the payload for the hook and the notification.
+        """Return the payload that describes a failed rollout in the webhook call and in the notification.
 
         The payload's ID depends only on the rollout, so it is the same for every sender and every retry.
         """
@@ -180,10 +183,10 @@ class Responder(Value):
         return RollbackPlan((undo or prepare_rollback(cluster, rollout, found),), doubt if rollout.overtook else "")
 
     def _check_consent(self, rollout: Rollout, found: Json, advice: str) -> None:
-        """Verify that the configuration and the workload's owner allow a rollback.
+        """Raise Refused unless both the configuration and the workload's owner allow a rollback.
 
-        If a GitOps tool deploys the workload, the error message gives ``advice`` instead of the manual rollback
-        command.
+        The error normally suggests a command for rolling back manually. For a workload that is deployed by a GitOps
+        tool, pass ``advice`` to show instead.
         """
         is_on = self.rollback or self.hook
         if not (is_on and has_opted_in(at(found, "metadata.labels"))):

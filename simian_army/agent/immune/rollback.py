@@ -154,9 +154,9 @@ def set_template(
 
 
 def give_back_fields(cluster: Kubernetes, workload: Target, found: Json) -> str:
-    """Restore the field managers of the fields that ``set_template`` wrote, so the next release does not conflict.
+    """Transfer the fields that ``set_template`` patched back to their previous field managers.
 
-    Return the error, or an empty string on success.
+    Otherwise, the next server-side apply could conflict. Return an error message, or an empty string on success.
     """
     try:
         problems = [restore_all_owners(cluster, workload, field, found) for field in (_TEMPLATE, _ANNOTATIONS)]

@@ -45,7 +45,10 @@ class Rollout(Value):
 
     @property
     def commit(self) -> str:
-        """The commit that caused the rollout; empty if the annotation is missing or did not change."""
+        """The commit that was rolled out, according to the workload's annotations.
+
+        Empty if no annotation names a commit, or if the previous release had the same commit.
+        """
         return self.new.commit if self.new.commit != self.old.commit else ""
 
 
@@ -93,15 +96,20 @@ def fails_to_start(cluster: Kubernetes, rollout: Rollout) -> bool:
 
 
 def remember(known: Mapping[str, Revision], found: Mapping[str, Revision]) -> dict[str, Revision]:
-    """Return the baseline revisions for the next poll, ignoring template changes that have no revision yet."""
+    """Return the revisions that the next poll should compare against.
+
+    These are the revisions just ``found``. However, if a workload's pod template may have changed while its revision
+    number has not, its ``known`` entry is kept, so that the new template is not mistaken for the old release.
+    """
     is_early = {uid for uid, now in found.items() if now.is_ahead and uid in known and known[uid].number == now.number}
     return {uid: known[uid] if uid in is_early else now for uid, now in found.items()}
 
 
 class RolloutSteadyState(Value):
-    """A steady state to monitor after rollouts, and the selector for the workloads that it applies to.
+    """The health probes (steady state) to monitor after a rollout, and a filter for the workloads they apply to.
 
-    In ledger events, ``name`` takes the place of a monkey's name.
+    ``name`` identifies the probes in ledger events. It is the name of the monkey that defines them, or ``immune/NAME``
+    for an entry in ``immune.watch``.
     """
 
     name: str
@@ -124,9 +132,9 @@ def selecting(selector: Selector, protected: tuple[str, ...]) -> Callable[[Targe
 
 
 class MonkeyGroups(Struct):
-    """A cache of the target groups (workloads) that a monkey may affect.
+    """A cache of the workloads that a monkey may inject faults into.
 
-    The groups are read in advance, because their pods may already be gone when a rollout is detected.
+    The cache is filled in advance, because a workload's pods may already be gone by the time its rollout is detected.
     """
 
     context: EngineContext

@@ -1,12 +1,14 @@
-"""Monitor the steady state for a while after a fault or a rollout, and limit the damage if it breaks.
+"""Keep checking a workload's steady state (its health probes) for a while after a fault or a rollout.
 
-1. Revert the active faults in the affected groups.
-2. Roll the rollout back, if its owner opted in and no fault could have caused the failure (``response.py``).
-3. Record a failed result. This sends a notification and blocks further faults in the groups until ``simian analyse``.
-4. Check that the steady state recovers after a rollback, and report a failure to recover.
+If the steady state breaks, the immune system limits the damage:
 
-A dry run only records what it would do. Each watch writes its events under the fault's run, or under a new run for a
-rollout.
+1. It reverts the active faults on the affected workloads.
+2. It undoes the rollout, if the owner opted in and no fault could have caused the failure (``response.py``).
+3. It records a failure, which sends a notification and blocks new faults there until a user runs ``simian analyse``.
+4. After a rollback, it reports a steady state that does not recover.
+
+A dry run only records what it would do. After a fault, events are added to that fault's run in the ledger. Each rollout
+gets a new run.
 """
 
 from __future__ import annotations
@@ -47,11 +49,11 @@ from simian_army.results.record import ROLLOUT, broken_steady_state
 
 
 class RolloutSettings(Value):
-    """The settings for monitoring the steady state after rollouts.
+    """The settings for monitoring a workload's health after a rollout.
 
-    Each rollout is watched for ``seconds``, using the first entry in ``steady_states`` that matches its workload.
-
-    A monkey's steady state matches the workloads that the monkey may affect, which are cached in ``groups``.
+    - ``seconds``: how long to monitor each rollout.
+    - ``steady_states``: the available sets of probes. A rollout uses the first set that applies to its workload.
+    - ``groups``: a cache of the workloads that each monkey may affect. A monkey's probes apply to those workloads.
     """
 
     seconds: float
@@ -106,9 +108,9 @@ class ImmuneSystem(Struct):
     # After a fault
 
     def _find_ended_faults(self) -> None:
-        """Start watching the steady state after each fault that has ended and was not judged a failure.
+        """Find the faults that recently ended without a failure, and monitor their targets for delayed harm.
 
-        The faults of one monkey share a single watch.
+        All faults of the same monkey share one ``Watch``.
         """
         since = self._context.clock.now() - timedelta(seconds=self.after_fault)
         for event in self._context.ledger.query(phase=Phase.JUDGED, since=since, after=self._last_seq):

@@ -1,4 +1,4 @@
-"""The state of one steady-state watch, and the events that it records."""
+"""Track the probe results after a fault or a rollout, and create the ledger events that report them."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ STALLED_AFTER = 600.0
 
 
 class Watch(Struct):
-    """A steady state that is watched from ``since`` to ``until``, both in monotonic seconds.
+    """A period of health monitoring after a fault or a rollout, from ``since`` to ``until`` in monotonic seconds.
 
     - ``targets``: the faults' targets, or the rollout's workload.
     - ``kinds``: the fault kind for each target.
@@ -75,7 +75,11 @@ class Watch(Struct):
         return bool(self.progress and self.progress.is_untouched) and not self.most_serving
 
     def wait_out_gap(self, now: float) -> None:
-        """Skip a sample during expected downtime. A probe's ``recovers_within`` counts from the end of the downtime."""
+        """Postpone monitoring while the rollout causes expected downtime, as the ``Recreate`` strategy does.
+
+        No sample is recorded, and the time that a probe has to recover (``recovers_within``) starts only when the
+        downtime ends.
+        """
         self.since, self.until = now, max(self.until, self.gap_ends + STALLED_AFTER)
         if self.was_good is None:
             self.was_good = is_good(self.record.measure(list(self.targets.values()))) is True
@@ -88,14 +92,15 @@ class Watch(Struct):
             self.was_good = is_good(answer for answer in latest if answer.grace is None) is True
 
     def is_broken(self) -> bool:
-        """True if a probe has failed too many times in a row, unless its failures are tolerated."""
+        """True if a probe has failed ``BAD_IN_A_ROW`` times in a row, unless it has ``tolerated: true``."""
         probes = self.record.probes.values()
         return any(probe.bad_in_a_row >= BAD_IN_A_ROW and not probe.latest.tolerated for probe in probes)
 
     def without_harm(self, unfinished: str = "") -> list[AuditEvent]:
-        """Return the final events of a watch that found no harm.
+        """Return the ledger events to write when monitoring ends without finding any harm.
 
-        Only a rollout gets a conclusion, because a fault's result is already in the ledger.
+        They contain the remaining measurements and, for a rollout, the overall result. A fault's result is already in
+        the ledger.
         """
         events = self.record.events(now=True)
         if self.rollout:
@@ -118,7 +123,10 @@ class Watch(Struct):
         return self.record.event_factory.create(Phase.FOUND, self.record.run, workload, data, key=key)
 
     def judged(self, target: Target, detail: str, more: OutcomeData, stage: str = "later") -> AuditEvent:
-        """Return the event that records a failure. Outside dry runs, the event blocks faults in the target's group."""
+        """Return a JUDGED event that records that the target's steady state broke.
+
+        Once written, the event blocks new faults on the target's workload, unless this is a dry run.
+        """
         data = OutcomeData(
             outcome=BAD,
             recovered=None,

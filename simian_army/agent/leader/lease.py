@@ -130,7 +130,10 @@ class RenewedLease(Struct):
         return left if left > 0 and self.store.is_valid() else 0.0
 
     def stop_injections(self) -> None:
-        """Make ``seconds_left`` return 0 from now on. The lease stays ours until it is released."""
+        """Stop this process from injecting more faults, without releasing the lease.
+
+        From now on, ``seconds_left`` returns 0.
+        """
         self._injections_stopped = True
 
     def renew(self) -> None:

@@ -1,1 +1,1 @@
-"""Code shared by several commands: options, output, and acting as the leader while injecting faults."""
+"""Code shared by several CLI commands: options, terminal output, and running faults with or without an agent."""

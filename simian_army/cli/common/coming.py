@@ -91,7 +91,10 @@ def next_run_text(runs: Mapping[str, datetime], now: datetime, zone: tzinfo) -> 
 def _next_runs(
     context: Context, agent: Leader | None, halts: Sequence[SourceAnswer]
 ) -> tuple[Mapping[str, datetime], str]:
-    """Return each monkey's next run time and, if a running agent has no known next run, the reason."""
+    """Return each monkey's next run time, and a message to show if there are no such times.
+
+    The message gives the reason, such as a halt. If no agent is running, both values are empty.
+    """
     if agent is None or (agent.config and agent.config.by_command):
         return {}, ""
     if any(not found.scope for answer in halts for found in answer.halts):

@@ -27,9 +27,10 @@ LISTED_RELEASES = 8
 
 
 def print_comparison(compared: Compared, more: str, *, as_json: bool) -> None:
-    """Print a comparison as text or JSON.
+    """Print the comparison of two releases as text or JSON.
 
-    If the result is inconclusive, ``more`` suggests what to compare in order to get more samples.
+    If the result is inconclusive, the text advises the user to compare more data. ``more`` names that data, such as
+    "files that cover a longer period".
     """
     judgement, losses = compared.judgement, compared.losses
     for note in compared.notes():

@@ -24,8 +24,9 @@ REPEAT = 300.0
 class Countdown(Struct):
     """Shows a live countdown on a terminal. Without a terminal, it prints plain progress lines with ``say``.
 
-    Times are shown in ``zone``. ``_wait`` is what the command is waiting for, and ``_due`` is the monotonic time at
-    which that wait should be displayed.
+    - ``zone``: the time zone for displayed times.
+    - ``_wait``: what the command is currently waiting for.
+    - ``_due``: when to display the countdown next, in monotonic seconds.
     """
 
     clock: Clock
@@ -35,7 +36,10 @@ class Countdown(Struct):
     _due: float = 0.0
 
     def show_run(self, run: RunRecord, then: str, short_then: str = "") -> None:
-        """Show what a run is waiting for. While a fault is active, also show the next action, ``then``."""
+        """Show a countdown for whatever the run is currently waiting for.
+
+        While a fault is active, the text ``then`` is added to say what happens next, such as "reverted".
+        """
         wait = current_wait(run, self.clock.now())
         self.show(wait, *((then, short_then) if wait and wait.what == HELD else ()))
 

@@ -80,10 +80,11 @@ def print_summary(summary: SummaryData) -> None:
 
 
 def print_event(event: AuditEvent) -> None:
-    """Print one event of a run, unless a neighbouring event has the same information.
+    """Print one event of a run, skipping information that the user would otherwise see twice.
 
-    An INTENDED event is omitted because INJECTED follows it. A CLOSED event that reports a recovery is omitted because
-    JUDGED repeats it. Warnings are omitted for an approved fault, because the approver has already seen them.
+    This skips the intent to inject a fault (INTENDED), because the injection is printed next, and a target's recovery
+    (CLOSED), because the fault's result includes it. It also skips the warnings for an approved fault, which the
+    approver has already seen.
     """
     if not IntentData.of(event).approved:
         print_warnings(target_name(event), CheckedData.of(event).warnings)
@@ -157,9 +158,10 @@ def _print_nothing_found(summary: SummaryData) -> None:
 
 
 def print_denied(summary: SummaryData, *, with_change: bool = True) -> None:
-    """Print the denied targets grouped by reason, since a workload's pods are often denied for the same reason.
+    """Print the targets on which a guard denied a fault.
 
-    With ``with_change``, also print the change that would allow the fault.
+    Targets with the same reason, such as the pods of one workload, share a line. If ``with_change`` is True, also print
+    how to allow the fault.
     """
     targets: dict[tuple[str, str, str], list[str]] = {}
     for target, verdict in summary.denials():

@@ -1,7 +1,7 @@
 """The ``--fail-on`` option of `simian once` and `simian gameday`, which makes exit codes stricter for pipelines.
 
-After a failed run, the next run is denied or selects another target. Without this option, a failed CI job would
-therefore pass when it is rerun.
+A workload that fails a test gets no more faults until the failure is analysed. Without this option, rerunning a failed
+CI job could therefore pass, simply because the failing workload is skipped.
 """
 
 from __future__ import annotations
@@ -19,7 +19,11 @@ from simian_army.results.model import EXIT_CODES, Result, result
 
 
 class FailOn(StrEnum):
-    """The values of ``--fail-on``: extra conditions that fail the command. ``NOT_TESTED`` implies ``UNANALYSED``."""
+    """The values of ``--fail-on``, which make the command fail in more cases.
+
+    - ``UNANALYSED``: fail if an earlier failure of the same test still needs `simian analyse`.
+    - ``NOT_TESTED``: fail in that case, and also if nothing was tested.
+    """
 
     UNANALYSED = "unanalysed"
     NOT_TESTED = "not-tested"

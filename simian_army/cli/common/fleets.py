@@ -22,7 +22,10 @@ from simian_army.core.values import Value
 SUFFIXES = (".yaml", ".yml")
 
 KEEP_ORDER = 1.0
-"""Fleets that finish within this many seconds are printed in the order given; slower ones as they finish."""
+"""Seconds to wait so that the fleets' results can be printed in command-line order.
+
+Results that take longer are printed as they arrive.
+"""
 
 TIMEOUT = 120.0
 """Seconds to wait for a fleet's result. This is a backstop for operations without a timeout, such as file reads."""

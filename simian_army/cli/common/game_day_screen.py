@@ -46,9 +46,11 @@ from simian_army.results.record import read_record
 class Screen(Struct):
     """Prints a game day's progress and result. With ``as_json``, only the result goes to stdout.
 
-    ``reports`` are the files to write the full report to. If printing fails, ``stop`` is set, as it is on Ctrl-C, and
-    the error is raised once all faults are reverted. ``_announced`` holds the steps whose start has been printed but
-    whose result has not.
+    If printing fails, the screen sets ``stop`` to end the game day, as Ctrl-C would. It raises the error only after all
+    faults are reverted.
+
+    - ``reports``: the files to write the full report to.
+    - ``_announced``: the steps that have been shown as started, but not yet as finished.
     """
 
     context: Context
@@ -77,7 +79,7 @@ class Screen(Struct):
             raise self._errors[0]
 
     def print_beginning(self, day: GameDayProgress, remark: str) -> None:
-        """Print the game day's ID and name, followed by a remark such as a note on what Ctrl-C does."""
+        """Print the game day's ID and name, followed by ``remark``, which may explain what Ctrl-C does, for example."""
         resumed = f", resumed (interruption {day.resumed})" if day.resumed else ""
         first = f", from step {day.first}" if day.first > 1 else ""
         self.say(f"game day {day.id}{resumed}{first}: {day.name}", "bold")

@@ -38,7 +38,10 @@ The delay gives a running process time to reacquire a lost lock.
 """
 
 SILENT_FOR = 900.0
-"""If a game day's lock cannot be checked, stop watching once the next event is this many seconds overdue."""
+"""Stop watching a game day once its next event is this many seconds overdue.
+
+This is a fallback for when the game day's lock, which normally shows whether its process is alive, cannot be checked.
+"""
 
 
 def has_keyboard() -> bool:
@@ -60,7 +63,10 @@ class Seat(Struct):
 
     @classmethod
     def take(cls, screen: Screen, day_id: str, remark: str) -> Seat:
-        """Start following a game day, and print its heading with a remark such as a note on what Ctrl-C does."""
+        """Print a game day's heading, and return a session that follows its progress.
+
+        ``remark`` is printed below the heading, for example to explain what Ctrl-C does.
+        """
         log = GameDayLog(screen.context.ledger, screen.context.event_factory)
         day = log.read(day_id)
         screen.print_beginning(day, remark)

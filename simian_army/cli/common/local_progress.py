@@ -84,7 +84,10 @@ def _wait_for_end(app: App, run_id: str, options: RunOptions, stop: threading.Ev
 
 
 def print_ends(app: App, run_id: str) -> None:
-    """Print how each of the run's faults ended, and whether its target recovered. Denials were printed earlier."""
+    """Print how each of the run's faults ended, and whether its target recovered.
+
+    Denied faults are skipped, because they have already been printed.
+    """
     for event in app.context.ledger.query(run=run_id):
         if event.target and event.phase in {*ENDS, Phase.JUDGED} - {Phase.DENIED}:
             print_event(event)

@@ -43,9 +43,10 @@ PLACEHOLDER = "TEXT"
 
 
 def _without_placeholder(option: typer.CallbackParam, reason: str) -> str:
-    """Return the value of ``--reason``, or its default if the user pasted the placeholder ``TEXT`` unchanged.
+    """Return the value of ``--reason``, or the option's default if the value is the placeholder ``TEXT``.
 
-    The placeholder would otherwise stay in the ledger permanently.
+    Suggested commands contain ``--reason TEXT``. If a user pastes one unchanged, the placeholder should not be recorded
+    permanently in the ledger.
     """
     return str(option.default) if reason.strip() == PLACEHOLDER else reason
 

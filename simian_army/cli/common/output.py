@@ -32,7 +32,7 @@ TITLE_WIDTH = 9
 
 GAP = "  "
 NARROW = 32
-"""The minimum width of a table's last cell. With less room, the cell moves to its own line."""
+"""The minimum width for wrapping a table's last column. With less room, its text is printed below each row."""
 WORD = re.compile(r"""(?:[^\s'"]|'[^']*'|"[^"]*")+""")
 """Matches one shell word, including any quoted parts."""
 EXPLAINED = re.compile(rf"(.+?): ((?:{'|'.join(SHELL_COMMANDS)}) .+)")

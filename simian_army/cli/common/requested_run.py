@@ -30,11 +30,12 @@ from simian_army.results.runs import run_result
 
 
 class RequestedRun(Struct):
-    """A run that the agent executes for `simian once`, and its state based on the events read so far.
+    """Tracks a run that `simian once` has requested from the agent, by reading the run's events from the ledger.
 
-    ``answered`` is True once the agent has injected all faults or refused the request. ``refused`` holds the reason and
-    exit code if the agent rejected the request. ``needed_approval`` holds the IDs of the targets whose faults required
-    approval, and ``approval_end`` is when the command stops waiting for approvals.
+    - ``answered``: True once the agent has injected all faults or rejected the request.
+    - ``refused``: the reason and the exit code, if the agent rejected the request.
+    - ``needed_approval``: the IDs of the targets whose faults required approval.
+    - ``approval_end``: when the command stops waiting for approvals.
     """
 
     context: Context
@@ -130,7 +131,7 @@ class RequestedRun(Struct):
             print_event(event)
 
     def _is_printed_later(self, event: AuditEvent) -> bool:
-        """Return True if a later event includes this event's information."""
+        """Return True if this event need not be printed, because later output, such as the run's summary, covers it."""
         if event.phase is Phase.DENIED:
             return event.target not in self.needed_approval  # the run's summary lists all denials
         if event.phase is Phase.OBSERVED:

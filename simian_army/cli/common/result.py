@@ -38,7 +38,11 @@ def print_result(result: Result, before: str = "") -> None:
 
 
 class LastRun(Value):
-    """A summary of the last run: its starting event, its formatted start time, and its result or current activity."""
+    """A summary of the most recent run.
+
+    ``fired`` is the event that recorded the run's start, and ``at`` is that time formatted for display. ``running``
+    describes what the run is doing, and is empty once it has finished.
+    """
 
     fired: AuditEvent
     at: str
@@ -89,7 +93,7 @@ def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
 
 
 def print_steady_state(run: RunRecord) -> None:
-    """Print each probe's values before, during and after the fault, followed by the steady-state result."""
+    """Print each probe's values before, during and after the fault, and then whether the steady state held."""
     conclusion = run.steady_state
     if conclusion is None:
         return
@@ -107,7 +111,10 @@ def print_steady_state(run: RunRecord) -> None:
 
 
 def steady_state_json(run: RunRecord) -> dict[str, Any]:
-    """Return the steady-state result and each probe's result as JSON data; empty if the run has no steady state."""
+    """Return JSON data that shows whether the run's steady state held, with the result of each probe.
+
+    Return an empty dictionary if no steady state was measured.
+    """
     conclusion = run.steady_state
     if conclusion is None:
         return {}

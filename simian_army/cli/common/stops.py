@@ -15,7 +15,10 @@ from simian_army.safety.halts.reader import SourceAnswer, unreadable
 
 
 def halts_json(answers: Sequence[SourceAnswer]) -> Iterator[dict[str, Any]]:
-    """Yield a JSON document for each halt. A halt source that is unreadable or has no halts also gets a document."""
+    """Yield JSON documents that describe each place where a halt can be set, such as the ledger or the halt file.
+
+    Each halt gets one document. A place that has no halts, or cannot be read, gets a document that says so.
+    """
     for answer in answers:
         place = {"source": answer.source.name, "where": answer.source.where}
         if answer.trouble:
@@ -40,7 +43,7 @@ def halt_lines(answers: Sequence[SourceAnswer], zone: tzinfo) -> Iterator[str]:
 
 
 def halt_text(halt: Halt) -> str:
-    """Describe who halted the fleet and why, and how to lift the halt when it is safe to do so."""
+    """Return a message that says who halted the fleet, why, and how to lift the halt."""
     return f"{halt}; {halt.ends}" if halt.doubt else f"{halt}. When it is safe to continue, {halt.ends}"
 
 

@@ -26,7 +26,7 @@ from simian_army.gameday.steps import GameDayPlan
 from simian_army.results.model import Result
 
 ALWAYS_ALLOWED = (PAUSE, STOP)
-"""The commands that do not require `console.start`."""
+"""The game day commands that users may send even if the `console.start` setting forbids starting faults."""
 
 
 class DayFile(Value):

@@ -18,9 +18,10 @@ from simian_army.results.record import RunRecord, read_record
 class ShownDay(Value):
     """A snapshot of a game day at the time ``now``.
 
-    - ``events``: the game day's own events, including measurements. ``runs``: the events of each step's run, by id.
-    - ``faults``: the faults injected by each of these runs.
-    - ``is_led``: whether the process that leads the game day is running; None if this console cannot check.
+    - ``events``: the game day's own ledger events, including measurements.
+    - ``runs``: the events of each run that a step started, by run ID.
+    - ``faults``: the faults that each of those runs injected.
+    - ``is_led``: whether the process that runs the game day is alive, or None if this console cannot check.
     """
 
     progress: GameDayProgress

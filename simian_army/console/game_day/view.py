@@ -130,7 +130,10 @@ def _recent_days(context: Context) -> list[ListedDay]:
 
 
 def _most_urgent(recent: Sequence[ListedDay]) -> str:
-    """Return the id of the newest game day that is running with real faults, falling back to the newest of all."""
+    """Return the ID of the game day to show by default.
+
+    This is the newest one that is still running and is not a dry run or, if there is none, the newest overall.
+    """
     running = (each for each in recent if each.is_led is not False and not each.day.dry_run)
     return next((each.day.id for each in (*running, *recent)), "")
 
