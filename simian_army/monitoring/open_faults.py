@@ -1,7 +1,10 @@
-"""Count active faults, stuck faults and blocked groups for the metrics, and time the stages of each fault.
+"""Track faults for the Prometheus metrics.
 
-Events update the counts immediately. Every two seconds the counts are corrected from the ledger, which also reflects
-the activity of other processes.
+This module counts active faults, faults whose revert failed, and groups in which a failed run blocks further faults. It
+also measures how long each fault takes to inject, stays in place, and takes to revert.
+
+Events update the counts immediately. The counts are also reloaded from the ledger every two seconds, so that they
+include the faults of other processes.
 """
 
 from __future__ import annotations
@@ -51,9 +54,10 @@ class FaultLabels(NamedTuple):
 
 
 class OpenFault(Value):
-    """One active fault. ``injected`` is None if this process did not see the injection.
+    """An active fault, as tracked for the metrics.
 
-    ``affected`` lists the target first, then the other workloads that must recover from the fault.
+    ``affected`` holds the metric labels of the target, followed by those of the other workloads that must recover from
+    the fault. ``injected`` is the time of the injection, or None if this process did not see it.
     """
 
     affected: Sequence[FaultLabels]
@@ -63,7 +67,10 @@ class OpenFault(Value):
 
 
 class OpenFaultCounts(Struct):
-    """Tracks each fault from its INTENDED event to its end, for the metrics. Thread-safe."""
+    """Counts active faults for the metrics. Thread-safe.
+
+    A fault is counted from its INTENDED event, which is written before the injection, until it ends.
+    """
 
     clock: Clock = field(default_factory=SystemClock)
     _open: dict[FaultKey, OpenFault] = field(default_factory=dict)
@@ -72,7 +79,10 @@ class OpenFaultCounts(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def handle(self, event: AuditEvent) -> Mapping[str, float]:
-        """Process one event. Return the duration in seconds of each stage it completes (injection, hold or revert)."""
+        """Update the counts from an event, and return the durations of the fault stages that have just ended.
+
+        Durations are in seconds. The stages are ``injection``, ``hold`` (while the fault is in place) and ``revert``.
+        """
         self._follow_stopped_groups(event)
         if event.dry_run or not event.target:
             return {}
@@ -88,7 +98,7 @@ class OpenFaultCounts(Struct):
         return _step_seconds(fault, event)
 
     def correct(self, attempts: Iterable[Attempt]) -> None:
-        """Replace the counts with those from the ledger."""
+        """Rebuild the counts from ``attempts``, the faults that are recorded in the ledger."""
         by_key = {(attempt.run, attempt.target): attempt for attempt in attempts}
         open_attempts = [(key, attempt) for key, attempt in by_key.items() if attempt.open]
         with self._lock:
@@ -108,7 +118,7 @@ class OpenFaultCounts(Struct):
             self._end([fault for key, fault in before.items() if key not in self._open])
 
     def by_target(self) -> Counter[FaultLabels]:
-        """Return the number of active faults for each set of target labels."""
+        """Return the number of active faults for each combination of fault kind, namespace and workload."""
         with self._lock:
             return Counter(fault.affected[0] for fault in self._open.values())
 
@@ -129,9 +139,10 @@ class OpenFaultCounts(Struct):
             return len(set(self._stopped_groups.values()))
 
     def _end(self, faults: Iterable[OpenFault]) -> None:
-        """List the workloads of ended faults as affected for another ``SHOWN_AFTER`` seconds, and drop expired entries.
+        """Record that these faults have ended. The caller must hold the lock.
 
-        The caller holds the lock.
+        Their workloads are still reported as affected for ``SHOWN_AFTER`` seconds. Workloads for which that time has
+        passed are forgotten.
         """
         now = self.clock.monotonic()
         recent = {labels: until for labels, until in self._affected_until.items() if until > now}
@@ -151,7 +162,7 @@ class OpenFaultCounts(Struct):
 def _affected(kind: str, scope: str, name: str, group: str, groups: Iterable[str]) -> Sequence[FaultLabels]:
     """Return the metric labels for a target and for the other workloads that its fault affects.
 
-    ``name`` has the form ``KIND SCOPE/NAME``.
+    ``name`` identifies the target as ``KIND SCOPE/NAME``, such as ``pod shop/web-1``.
     """
     slashes = scope.count("/")  # split by count, because AWS names may contain slashes too
     parts = [group.split("/", slashes + 2) for group in groups]

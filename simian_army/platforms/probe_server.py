@@ -77,7 +77,7 @@ class ProbeServer(Value):
     - ``ca``: a CA bundle to trust instead of the system's.
     - ``timeout``, ``limit``: the maximum duration (seconds) and size (bytes) of a complete response.
     - ``sign``: signs each request.
-    - ``login``: distinguishes different credentials for the same URL.
+    - ``login``: a name for the credentials, so that clients with different ones do not share cached responses.
     - ``settings``: the configuration keys for authentication and for the CA bundle, which error messages refer to.
 
     Proxy environment variables are ignored. Error messages contain no secrets, and do not name the server.

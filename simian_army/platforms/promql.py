@@ -27,14 +27,17 @@ _PART = r"""(?P<comment>\#[^\n]*)
       | (?P<raw>`[^`]*`)
       | (?P<open>["'`].*)
       | (?P<code>[^"'`\#]+)"""
-"""Tokenizes a query. ``open`` is an unclosed quote, and ``code`` is everything outside comments and quotes."""
+"""Splits a PromQL query into comments, string literals and the rest (``code``). ``open`` matches an unclosed string."""
 
 _PLACEHOLDER = re.compile(r"\$([A-Za-z_][A-Za-z0-9_]*)")
 _MATCH_OPERATOR = r"(?<![=!<>~])(=|!=|=~|!~)\s*$"
 """Matches a label matcher's operator at the end of a string. Does not match ``>=`` or ``==``."""
 
 _SELF_CONTAINED = r"\[\^?[\w.:/-]+\]|(?<=.)\{\d+(?:,\d*)?\}|\\\\[.dw-]|\(\?:"
-"""Regex syntax that cannot affect a placeholder: ``[a-z]``, ``x{5}``, a simple escape, or a non-capturing group."""
+"""Matches regex syntax that is safe next to a placeholder, because it cannot change how the inserted value is read.
+
+This covers character classes (``[a-z]``), repeat counts (``x{5}``), simple escapes and non-capturing groups.
+"""
 
 _UNSAFE_PATTERN = r"[\[\]{}\\]|\(\?|^[*+?]"
 """Detects regex syntax that could change the meaning of a placeholder's value, such as a flag or a quantifier.

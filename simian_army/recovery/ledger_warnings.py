@@ -21,7 +21,7 @@ SETTLE = timedelta(seconds=30)
 """How long a platform may show stale or incomplete fault marks after a change. AWS tag listings lag behind writes."""
 
 UNREADABLE = "unread"
-"""The rule name for warnings about unreadable fault marks or watchdog records."""
+"""The ``rule`` value of the warning that is written when fault marks or watchdog records cannot be read."""
 
 
 class LedgerWarning(Value):
@@ -80,7 +80,10 @@ class WarningWriter(Struct):
         self._unreadable.pop(subject, None)
 
     def targets_listed(self) -> None:
-        """Clear the cache of recently changed targets. Call this after listing targets."""
+        """Invalidate the cached set of recently changed targets, for which warnings are suppressed.
+
+        Call this after listing targets, so that changes made during the listing are taken into account.
+        """
         self._recently_changed = None
 
     def _changed_recently(self, target: Target) -> bool:

@@ -1,4 +1,7 @@
-"""Revert faults that are known only from a mark on their target, and warn about marks that are not authentic."""
+"""Find and revert leftover faults by scanning targets for marks, the signed records that active faults leave.
+
+A mark with an invalid signature causes a warning instead.
+"""
 
 from __future__ import annotations
 
@@ -28,8 +31,8 @@ class ScanStart(Value):
     """A snapshot of the known faults, taken when a recovery scan starts.
 
     - ``last_seq``: the sequence number of the ledger's last row.
-    - ``known``: the faults, by run and target id, that this process is handling or that the ledger shows as active.
-    - ``scopes``: the scopes to search for marks in addition to the configured ones, keyed by platform.
+    - ``known``: the (run id, target id) of each fault that this process is handling or that is active in the ledger.
+    - ``scopes``: for each platform, the scopes (such as namespaces) to search in addition to the configured ones.
     """
 
     last_seq: int
@@ -38,9 +41,9 @@ class ScanStart(Value):
 
 
 class MarkScan(Value):
-    """Finds leftover faults by the marks on their targets.
+    """Finds leftover faults by the marks (signed records) that they left on their targets.
 
-    A mark is valid only if it is signed with the configured key and the signature covers the id of the fault's target.
+    A mark is trusted only if it was signed with the configured key, and for that particular target.
     """
 
     platforms: Mapping[str, Platform]
@@ -125,7 +128,7 @@ class MarkScan(Value):
 
 
 def mark_text(target: Target) -> str:
-    """Return the raw text of an unverified mark, from the target's ``mark`` fact or else from its labels."""
+    """Return the raw, unverified text of a target's fault mark, from ``Target.facts`` or else from its labels."""
     text = target.facts.get("mark")
     if isinstance(text, str):
         return text
@@ -133,7 +136,10 @@ def mark_text(target: Target) -> str:
 
 
 def scopes_by_platform(pairs: Iterable[tuple[str, str]]) -> dict[str, frozenset[str]]:
-    """Group scopes by platform. Empty scopes are omitted, because every scan includes targets without a scope."""
+    """Group (platform, scope) pairs by platform. A scope is, for example, a Kubernetes namespace.
+
+    Empty scopes are omitted, because targets without a scope, such as nodes, are always scanned.
+    """
     scopes: dict[str, set[str]] = {}
     for platform, scope in pairs:
         scopes.setdefault(platform, set()).update({scope} - {""})

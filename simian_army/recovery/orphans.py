@@ -5,8 +5,8 @@ that case the mark can only be a copy of an old one, so it is reported once and 
 tenant could replay a mark to make the agent undo later changes by other users.
 
 An injection may take effect after the ledger has recorded it as failed, so without such proof an orphan is reverted
-even if its run has ended. Finding a fault through its mark counts as seeing it on its target, so each mark allows only
-one revert.
+even if its run has ended. Reverting a fault that was found by its mark creates that proof, so the same mark cannot
+trigger a second revert.
 
 The ledger is read before and after the marks are listed. A fault with new events in between is left for the next scan,
 so that a revert in progress is not mistaken for a copied mark, nor an injection in progress for an orphan.
@@ -29,7 +29,10 @@ from simian_army.engine.hold import FaultHolder
 from simian_army.recovery.ledger_warnings import LedgerWarning, WarningWriter
 
 MARK, RECORD = "mark", "record"
-"""How an orphaned fault was found: by its mark or its watchdog record. An ADOPTED event stores this as ``by``."""
+"""The two ways to find an orphaned fault: by the mark on its target, or by its watchdog record.
+
+The value is stored in the ``by`` field of the ADOPTED event, which is written when recovery takes over the fault.
+"""
 
 
 class OrphanedFault(Value):
@@ -138,12 +141,15 @@ def _proves_effect(event: AuditEvent) -> bool:
 
 
 def run_of_mark(mark: Mark) -> Run:
-    """Return the run that a mark refers to. The mark stores only the run's id."""
+    """Build a placeholder ``Run`` from a fault mark, which stores the run's id but none of its other details."""
     return Run(mark.run, "", mark.deadline, "")
 
 
 def _as_recorded(orphan: OrphanedFault, history: FaultHistory) -> OrphanedFault:
-    """Replace the orphan's fault and monkey with those in the ledger, which takes precedence over a mark."""
+    """Return the orphan, updated with the fault details and monkey name from the ledger if it has them.
+
+    The ledger takes precedence over the mark that was found on the target.
+    """
     if history.intent is None:
         return orphan
     with suppress(KeyError, TypeError, ValueError):

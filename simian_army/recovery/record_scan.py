@@ -35,7 +35,10 @@ class RecordScan(Value):
         return records
 
     def not_before_heartbeats(self, now: datetime) -> datetime:
-        """Return ``now`` or the time of the latest heartbeat, whichever is later, in case the clock was set back."""
+        """Return ``now``, corrected in case the system clock was set back.
+
+        If the latest heartbeat from the agent or its watchdog is later than ``now``, that time is returned instead.
+        """
         with suppress(SimianError):  # ``read`` has already written a warning
             return max(now, self.records.latest_heartbeat() or now)
         return now

@@ -28,8 +28,8 @@ IDLE_WAIT = 60.0  # seconds after which an idle thread checks its queue again
 class Subscription(Value):
     """One entry of ``notices`` in the configuration: a notifier and the events that it subscribes to.
 
-    An event matches if its phase is one of the subscribed phases. If ``owners`` has patterns, the owner of the event's
-    target must also match one of them.
+    ``phases`` are the event types to send, such as INJECTED. If ``owners`` has patterns, an event is sent only if one
+    of its target's owners matches one of them.
     """
 
     channel: Channel
@@ -41,12 +41,12 @@ class Subscription(Value):
         return self.hears(event.phase, EventData.of(event).notified_owners)
 
     def hears(self, phase: Phase, owners: Iterable[str]) -> bool:
-        """Return True if the notifier subscribes to events in this phase about targets with these owners."""
+        """Return True if the notifier subscribes to this event type (``phase``) for targets with these owners."""
         return phase in self.phases and (not self.owners or is_any_of(owners, self.owners))
 
 
 class Notifications(Value):
-    """Sends a notification for each event to the notifiers that subscribe to its phase and owners."""
+    """Turns events into notifications, and sends each one to the notifiers that subscribe to it."""
 
     fleet: str
     subscriptions: Sequence[Subscription]
@@ -68,11 +68,14 @@ class Notifications(Value):
             channel.put(notice)
 
     def hears(self, phase: Phase, owners: Iterable[str]) -> bool:
-        """Return True if any notifier subscribes to events in this phase about targets with these owners."""
+        """Return True if any notifier subscribes to this event type (``phase``) for targets with these owners."""
         return any(subscription.hears(phase, owners) for subscription in self.subscriptions)
 
     def tell(self, event: AuditEvent) -> str:
-        """Send an event's notifications and wait for delivery. Return the failure reason; empty on success."""
+        """Send an event's notifications, and wait until they are delivered.
+
+        Return an empty string on success, or else the reason why delivery failed.
+        """
         notice, channels, results = notice_of(event, self.fleet), self._channels_for(event), SimpleQueue[str]()
         for channel in channels:
             channel.put(notice, results.put)
@@ -89,7 +92,10 @@ class Notifications(Value):
 
 
 def is_clean_outcome(event: AuditEvent) -> bool:
-    """Return True if the event reports a fault outcome other than a failure. Such events cause no notification."""
+    """Return True if the event reports a fault's outcome, and that outcome is not a failure.
+
+    No notification is sent for such an event.
+    """
     return event.phase is Phase.JUDGED and not is_bad_outcome(event)
 
 
@@ -136,7 +142,10 @@ class Channel(Struct):
         self._thread.start()
 
     def put(self, notice: Notice, done: Callable[[str], None] = _ignore) -> None:
-        """Queue a notification without blocking, or drop it if the queue is full. See ``QueuedNotice`` for ``done``."""
+        """Queue a notification without blocking, or drop it if the queue is full.
+
+        ``done`` is called with an empty string once the notification is sent, or else with the reason why it was not.
+        """
         with self._lock:
             is_full = len(self._queue) >= MAX_WAITING
             if not is_full:

@@ -40,7 +40,10 @@ MAX_VALUE = 300  # the maximum length of one value, such as an error message
 MAX_TITLE = 160
 MAX_COMMANDS = 20
 _COMMAND = re.compile(r"[\w ./:=@,'+-]{1,1000}")
-"""Matches a command that is safe to show verbatim in backticks. Escaping a command with ``plain`` would corrupt it."""
+"""Matches a shell command that is safe to include in a notification unescaped, between backticks.
+
+Commands cannot be escaped like other text, because users must be able to paste them.
+"""
 NEXT_STEPS = {
     Phase.STUCK: (
         "the agent is still retrying the revert. If `simian status{config}` continues to show the fault as stuck, "
@@ -155,7 +158,7 @@ def _context_lines(event: AuditEvent, fleet: str) -> list[str]:
 
 
 def _case(event: AuditEvent) -> CaseRow:
-    """Return the details of the rollout that an event reports as harmful; an empty ``CaseRow`` for any other event."""
+    """If the event reports a harmful rollout, return the rollout's details. Otherwise, return an empty ``CaseRow``."""
     return OutcomeData.of(event).case if event.phase is Phase.JUDGED else CaseRow()
 
 
@@ -189,7 +192,7 @@ def _next_step(event: AuditEvent) -> str:
 
 
 def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
-    """Return the commands that owners can run to exempt their workloads from faults on the day of an announced run."""
+    """Return the part of a run's announcement that explains how to exempt each workload on the day of the run."""
     lines = [
         f"to spare {plain(workload.name)} on the day of the run: `{workload.spare}`"
         for workload in workloads[:MAX_COMMANDS]

@@ -1,4 +1,7 @@
-"""Authenticate to each AWS account and, before any other request, verify that the configuration allows it."""
+"""Log in to AWS accounts.
+
+Before credentials are used for anything else, they are verified to belong to an account that the configuration allows.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,10 @@ class ResponseDates:
         return self._latest.get((service, region))
 
     def listen(self, client: Any, key: ClientKey) -> None:
-        """Record the Date header of every response to ``client``. Each retry is timed separately."""
+        """Register hooks on a boto3 client that record the Date header of each response.
+
+        The request's start and end times are recorded too. A retry counts as a new request.
+        """
         where, request = (key.service, key.region), threading.local()
 
         def before(**_: Any) -> None:
@@ -63,8 +69,8 @@ class Login:
     """An authenticated session for one account.
 
     ``expected`` is the expected account ID. If it is empty, any configured account is accepted; if no accounts are
-    configured either, any account is accepted. ``root`` is the login that assumes this login's role. ``load_session``
-    reloads the credentials.
+    configured either, any account is accepted. If this login uses an assumed role, ``root`` is the login whose
+    credentials are used to assume it. ``load_session`` reloads the credentials.
 
     Clients are created on first use, one for reads and one for writes in each service and region. Clients are
     thread-safe; the session is not, so it is used under the lock.
@@ -131,7 +137,7 @@ class Login:
             raise
 
     def renew(self) -> None:
-        """Reload the credentials, and verify their account before the next request."""
+        """Reload the credentials. The next request first verifies that they belong to an allowed account."""
         if self.root:
             self.root.renew()
         with self._lock:

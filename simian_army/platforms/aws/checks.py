@@ -51,27 +51,34 @@ NEED_INSTANCE: dict[str, Params] = {
     "ec2:DescribeInstanceTypes": lambda _: {"Filters": [{"Name": "instance-type", "Values": ["t3.micro"]}]},
     "ec2:DescribeVolumes": lambda name: {"Filters": [{"Name": "attachment.instance-id", "Values": [name]}]},
 }
-"""Reads that can only be tested with an existing instance."""
+"""The IAM read actions that can be tested only if an instance exists.
+
+Each maps to a function that builds the test request's parameters from the instance ID.
+"""
 
 ABSENT: Mapping[str, Mapping[str, Any]] = {
     "scheduler:DeleteSchedule": {"Name": "{name}"},
     **{action: params for resources in RESOURCES.values() for action, params in resources.trial_changes.items()},
 }
-"""The request parameters for each write action that is tested on a nonexistent resource.
+"""The IAM write actions that are tested by calling them on a nonexistent resource, with the parameters for each call.
 
-The resource's name matches the generated IAM policy, so a "not found" error shows that the action is allowed.
+The made-up resource name is covered by the generated IAM policy, so a "not found" error shows that the action is
+allowed.
 """
 
 FAULT_READS = {
     **RESOURCES["cache"].trial_reads,  # `fis` reads caches without selecting them
     **{action: params for each in RESOURCES.values() for action, params in each.fault_reads.items()},
 }
-"""The read actions that only faults need. Each maps to the parameters of a cheap request that tests the permission."""
+"""The IAM read actions that are needed to run faults, as opposed to finding targets.
+
+Each maps to the parameters of a cheap request that tests the permission.
+"""
 
 _REGULAR_ZONES = (None, "availability-zone")  # Local Zones and Wavelength Zones cannot be shifted
 
 SCHEDULING = ("scheduler:", "iam:PassRole")
-"""The actions that are needed only with a scheduler role."""
+"""Prefixes of the IAM actions that are needed only if EventBridge Scheduler is set up to restart stopped instances."""
 
 
 class Checks(Value):
@@ -136,7 +143,7 @@ class Checks(Value):
 
 
 def reads_for(selectors: Sequence[Selector]) -> Mapping[str, Mapping[str, Any]]:
-    """Return the IAM read actions needed to find the selected targets and any resources that a fault has marked.
+    """Return the IAM read actions needed to search for these selectors' targets, and for leftover faults.
 
     Each action is mapped to the parameters of a cheap request that tests it.
     """

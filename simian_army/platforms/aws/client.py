@@ -34,7 +34,10 @@ _NAMING_PARAMS = frozenset(
         "VolumeIds",
     }
 )
-"""Parameters that name resources. ELB and EC2 reject several of them in combination with a page size."""
+"""Request parameters that select resources by name or ID.
+
+A request with one of these is sent without a page size, because ELB and EC2 often reject the combination.
+"""
 
 
 class RegionClient(Value):

@@ -16,7 +16,10 @@ if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
 SERVICE, CLUSTER = "Service", "Cluster"
-"""The kinds of resource from which an ECS task inherits tags. ``SERVICE`` also appears in the task's group name."""
+"""The kinds of an ECS task's two parents, whose tags also apply to the task.
+
+``SERVICE`` is also part of a task's ``Target.group``: ``account/region/Service/CLUSTER/NAME``.
+"""
 
 _BATCHES = {"clusters": 100, "containerInstances": 100, "services": 10, "tasks": 100}
 """How many objects of each kind one request may describe."""
@@ -27,7 +30,10 @@ CLUSTER_READS: Mapping[str, Mapping[str, Any]] = {
     "ecs:DescribeClusters": {"clusters": ["{name}"]},
     "ecs:DescribeServices": {**_ABSENT_CLUSTER, "services": ["{name}"]},
 }
-"""The read actions that both tasks and services need, mapped to the parameters that `simian check` tests them with."""
+"""The IAM read actions needed to find either ECS tasks or ECS services.
+
+Each maps to the parameters of the request that `simian check` sends to test the permission.
+"""
 
 
 class Cluster(Value):
@@ -64,12 +70,16 @@ class Cluster(Value):
         return f"arn:{place}:{resource or f'cluster/{self.name}'}"
 
     def group(self, service: str) -> str:
-        """Return the group name that all tasks of this service share."""
+        """Return the ``Target.group`` of this service's tasks: ``account/region/Service/CLUSTER/NAME``."""
         return f"{self.region_client.scope}/{SERVICE}/{self.name}/{service}"
 
 
 def clusters(region_client: RegionClient, patterns: Sequence[str] = ()) -> list[Cluster]:
-    """Return the region's ECS clusters, skipping those that no ``CLUSTER/SERVICE`` name pattern can match."""
+    """Return the region's ECS clusters.
+
+    ``patterns`` are name patterns of the form ``CLUSTER/SERVICE``. If they all name their cluster without wildcards, as
+    ``prod/*`` does, only those clusters are returned.
+    """
     names = [last_part(arn) for arn in region_client.each("ecs", "ListClusters", "clusterArns")]
     named = {pattern.partition("/")[0] for pattern in patterns if not pattern.startswith("!")}
     is_any = not named or any(sign in name for name in named for sign in "*?[")
@@ -83,7 +93,10 @@ def clusters_of(region_client: RegionClient, arn: str) -> list[Cluster]:
 
 
 def cluster_levels(found: Sequence[Cluster]) -> dict[str, Level]:
-    """Return a ``Level`` with each cluster's tags, keyed by cluster name. The tags are None if they are unreadable."""
+    """Read the tags of these ECS clusters, which can opt their tasks and services in to or out of faults.
+
+    Return a ``Level`` for each cluster name. Its ``labels`` are the tags, or None if they cannot be read.
+    """
     tags: dict[str, Mapping[str, str]] = {}
     try:
         for obj in describe(found[0].region_client, "clusters", [each.name for each in found]) if found else ():
@@ -147,10 +160,13 @@ def deployment_under_way(service: Json) -> str:
 
 
 def service_facts(service: Json) -> dict[str, Any]:
-    """Return the facts about an ECS service, which are also added to each of its tasks.
+    """Return the ``Target.facts`` entries that describe an ECS service. Its tasks get the same entries.
 
-    In addition to ``serviceStatus`` and ``desired``, there are three facts: ``daemon`` is true for a daemon service,
-    ``deploying`` describes a deployment in progress, and ``failedDeployment`` is true if the latest deployment failed.
+    - ``serviceStatus``: the service's status, such as ``ACTIVE``.
+    - ``desired``: the desired number of tasks.
+    - ``daemon``: whether it is a daemon service.
+    - ``deploying``: a description of the deployment in progress, if any.
+    - ``failedDeployment``: whether the latest deployment failed.
     """
     primary = [each for each in service.get("deployments") or () if each.get("status") == "PRIMARY"]
     return {

@@ -1,4 +1,4 @@
-"""Validate AWS's descriptions of instances and groups, and extract facts from them."""
+"""Validate AWS's descriptions of instances and Auto Scaling groups, and extract the values for ``Target.facts``."""
 
 from __future__ import annotations
 
@@ -52,9 +52,9 @@ def group(raw: Any) -> dict[str, Any]:
 
 
 def facts_of(kind: str, obj: Json, group: str) -> dict[str, Any]:
-    """Return the facts about an instance or an Auto Scaling group.
+    """Return the ``Target.facts`` of an instance or an Auto Scaling group.
 
-    An instance has these facts:
+    An instance has these keys:
 
     - ``state`` and ``group``.
     - ``lifecycle``: the purchasing option, such as ``spot`` or ``on-demand``.
@@ -83,20 +83,20 @@ def facts_of(kind: str, obj: Json, group: str) -> dict[str, Any]:
 
 
 def subject_facts(obj: Json) -> dict[str, Any]:
-    """Return an instance's AMI and launch template version as facts, omitting any that are not set."""
+    """Return an instance's AMI and launch template version as ``Target.facts`` entries. Unset values are omitted."""
     image, version = obj.get("ImageId"), obj["Tags"].get(TEMPLATE_VERSION)
     return {**({IMAGES: {"ami": str(image)}} if image else {}), **({REVISION: version} if version else {})}
 
 
 def places(obj: Json, region: str) -> dict[str, list[str]]:
-    """Return the ``places`` fact: a resource's region and its Availability Zones."""
+    """Return a resource's region and Availability Zones, for ``Target.facts["places"]``."""
     zone, zones = at(obj, "Placement.AvailabilityZone"), obj.get("AvailabilityZones")
     names = [name for name in ([zone] if zone else zones if isinstance(zones, list) else []) if isinstance(name, str)]
     return {"node": [], "region": [region], **({"zone": names} if names else {})}
 
 
 def some_facts(known: Json, obj: Json, names: Iterable[str]) -> dict[str, Any]:
-    """Return the value of each named fact, or None for a fact that is absent.
+    """Return a ``Target.facts`` entry for each of ``names``. A name that is not found gets the value None.
 
     A name is looked up first in ``known``, and then as a path in ``obj``, such as ``Placement.Tenancy``.
     """
@@ -123,7 +123,7 @@ def in_service(obj: Json) -> list[str]:
 
 
 def weights(obj: Json) -> dict[str, int]:
-    """Return the capacity units of each healthy in-service member: 1 unless the group uses weights."""
+    """Return the weight of each healthy, in-service instance in an Auto Scaling group. The default weight is 1."""
     numbers = {
         str(member.get("InstanceId")): whole_number(str(member.get("WeightedCapacity") or 1))
         for member in _members(obj)
@@ -214,7 +214,9 @@ class Storage(Value):
         return self._types[instance_type]
 
     def customer_keys(self, region_client: RegionClient, instance_id: str) -> list[str]:
-        """Return the KMS keys of the attached volumes, except AWS-managed keys, which need no extra permission.
+        """Return the customer managed KMS keys that encrypt an instance's volumes.
+
+        AWS-managed keys are omitted, because using them needs no extra permission.
 
         Raises:
             Forbidden, PlatformError: a volume or its key cannot be read.

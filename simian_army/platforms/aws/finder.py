@@ -32,7 +32,7 @@ PLATFORM = "aws"
 KINDS = ("asg", "instance", *RESOURCES)
 
 AGE = "ageDays"
-"""The name of the fact that holds an instance's age in days."""
+"""The key in ``Target.facts`` for an instance's age in days."""
 
 EXISTING = ("pending", "running", "stopping", "stopped")
 """The states of an instance that exists and is not being terminated."""
@@ -46,8 +46,8 @@ class Finder(Value):
     def find(self, selector: Selector) -> list[Target]:
         """Return all targets that match the selector.
 
-        Normally only running instances match. A selector for one group's members also returns its pending and stopped
-        instances, with all their facts.
+        Normally only running instances match. If the selector names a group, the group's pending and stopped instances
+        match too, and ``Target.facts`` is filled in completely.
 
         Raises:
             PlatformError: the selector's kind, field or query is not supported, or a list is incomplete.
@@ -79,7 +79,7 @@ class Finder(Value):
         )
 
     def targets(self, region_client: RegionClient, kind: str, objs: Sequence[Obj]) -> list[Target]:
-        """Convert AWS's descriptions of resources in one region to targets, with all their facts."""
+        """Convert AWS's descriptions of resources in one region to targets, with ``Target.facts`` fully filled in."""
         if kind in RESOURCES:
             return [RESOURCES[kind].target(region_client, obj) for obj in objs]
         if kind == "asg":
@@ -141,7 +141,7 @@ class Finder(Value):
 
 
 def _age(selector: Selector, target: Target, now: datetime) -> dict[str, int]:
-    """Return the ``ageDays`` fact if the selector requests it, or else an empty dictionary."""
+    """Return the target's age as ``{"ageDays": days}`` if the selector requests it, or else an empty dictionary."""
     return {AGE: (now - target.created).days} if AGE in selector.facts and target.created else {}
 
 

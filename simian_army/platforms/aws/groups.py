@@ -1,4 +1,7 @@
-"""Identify groups of instances (Auto Scaling groups, or instances that share a tag value), and build and parse ARNs."""
+"""Build and parse ARNs and the identifiers of instance groups.
+
+A group is either an Auto Scaling group, or a set of instances that have the same value for a configured tag.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +103,10 @@ def group_of(scope: str, tags: Mapping[str, str], group_tag: str) -> str:
 
 
 BALANCER_ZONES = "balancerZones"
-"""The fact that lists the zones of an Auto Scaling group's load balancers. Reading it takes extra API calls."""
+"""The key in ``Target.facts`` for the zones of an Auto Scaling group's load balancers.
+
+Looking up these zones takes extra API calls.
+"""
 
 
 def zones_by_target_group(region_client: RegionClient) -> Mapping[str, frozenset[str]] | None:

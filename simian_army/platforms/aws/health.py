@@ -1,4 +1,8 @@
-"""The health of a group of instances: how many are in service, which are changing, and the minimum size."""
+"""Assess the health of a group of EC2 instances.
+
+The result shows how many instances are in service, which are changing state, and how many the group can lose before it
+falls below its minimum size.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +68,7 @@ def _count_wanted(capacity: int, weights: Mapping[str, int]) -> int:
 
 
 def _missing_processes(obj: Json) -> list[str]:
-    """Return a note if the group cannot launch replacements."""
+    """Return a list with one message if the Auto Scaling group's Launch process is suspended, or else an empty list."""
     return (
         ["the group cannot launch instances, because its Launch process is suspended"]
         if "Launch" in facts.suspended(obj)

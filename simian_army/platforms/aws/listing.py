@@ -78,7 +78,11 @@ class AwsLists(Struct):
         return self._readable(region_client, facts.group, found)
 
     def levels(self, region_client: RegionClient, names: Iterable[str]) -> dict[str, tuple[Level, ...]]:
-        """Return a ``Level`` with each Auto Scaling group's tags, keyed by name. The tags are None if unreadable."""
+        """Read the tags of these Auto Scaling groups, which can opt their instances in to or out of faults.
+
+        Each group's name maps to a tuple of one ``Level``, whose ``labels`` are the tags, or None if they cannot be
+        read.
+        """
         wanted = sorted(set(names) - {""})
         tags: dict[str, dict[str, str]] = {}
         try:

@@ -22,7 +22,7 @@ MAX_READS = 5
 """The maximum number of attempts to read back a fault's new marker tags. AWS tags are eventually consistent."""
 
 PAUSE = 0.4
-"""Seconds between the reads that verify a new mark."""
+"""The delay between attempts to read back a fault's newly written tags, in seconds."""
 
 _TYPE = "auto-scaling-group"
 
@@ -47,7 +47,11 @@ class WrittenMarks(Value):
         self._macs.discard(mark.mac)
 
     def tags_to_remove(self, present: Mapping[str, str], mark: Mark) -> dict[str, str]:
-        """Return the tags to delete in order to remove ``mark``, given the resource's currently visible tags."""
+        """Return the tags to delete in order to remove a fault mark from a resource.
+
+        ``present`` holds the tags that AWS currently shows. If this process wrote the mark, the result also includes
+        the mark's tags that are not visible yet.
+        """
         visible = aws_marks.tags_to_remove(present, mark)
         if mark not in self or (not visible and aws_marks.mark_tags(present, mark.fleet)):
             return visible
@@ -58,7 +62,10 @@ class WrittenMarks(Value):
 
 
 class Tagger(Value):
-    """Changes the tags of one resource; ``tags`` reads them, and returns None if the resource is gone."""
+    """Adds and removes the tags that mark one AWS resource as having an active fault.
+
+    ``tags`` is a function that returns the resource's current tags, or None if the resource no longer exists.
+    """
 
     region_client: RegionClient
     arn: Arn

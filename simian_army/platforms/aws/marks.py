@@ -51,18 +51,21 @@ def check_room(tags: Mapping[str, str], new: Mapping[str, str]) -> None:
 
 
 def mark_tags(tags: Mapping[str, str], fleet: str) -> dict[str, str]:
-    """Return the tags that hold a mark of ``fleet``, in order."""
+    """Return the numbered tags that together store this fleet's fault mark, in numerical order."""
     found = [(int(match[2]), key) for key, match in _matches(tags).items() if match[1] == fleet]
     return {key: tags[key] for _, key in sorted(found)}
 
 
 def fleets(tags: Mapping[str, str]) -> frozenset[str]:
-    """Return the names of the fleets that have a complete or partial mark in these tags."""
+    """Return the names of the fleets that have written a fault mark, or part of one, to these tags."""
     return frozenset(match[1] for match in _matches(tags).values())
 
 
 def read_mark(tags: Mapping[str, str], fleet: str) -> Mark | None:
-    """Return the mark of ``fleet``; None if there is none or it is damaged. `marks.verify` checks its signature."""
+    """Decode this fleet's fault mark from a resource's tags. Return None if the mark is missing or damaged.
+
+    The signature is not checked; use `marks.verify` for that.
+    """
     found = mark_tags(tags, fleet)
     if list(found) != [f"{marks.ANNOTATION}.{fleet}.{number}" for number in range(1, len(found) + 1)]:
         return None
@@ -88,7 +91,7 @@ def tags_to_remove(tags: Mapping[str, str], mark: Mark) -> dict[str, str]:
 
 
 def describe(tags: Mapping[str, str]) -> str:
-    """Describe each fleet's mark in these tags; empty if there are no marks."""
+    """Describe the faults that are recorded in a resource's tags. Return an empty string if there are none."""
     descriptions = []
     for fleet in sorted(fleets(tags)):
         mark = read_mark(tags, fleet)

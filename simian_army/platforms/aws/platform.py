@@ -1,4 +1,4 @@
-"""The AWS platform: find and read targets, and change them."""
+"""The AWS platform: finds targets, reports their state, and modifies them for faults."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ _IS_MARKED = (TagRequirement(marks.LABEL, None),)
 
 @with_older_names("AwsPort")
 class Aws(Value):
-    """The AWS platform, covering a fleet's accounts and regions. Thread-safe.
+    """Finds, reads and modifies resources in the configured AWS accounts and regions. Thread-safe.
 
     Implements ``Platform`` (core/protocols.py). Also implements ``AwsPort`` (core/ports/aws.py), the interface that
     faults use.
@@ -237,11 +237,14 @@ class Aws(Value):
         return self._start_schedule(target).take(mark)
 
     def describe_marks(self, obj: Json) -> str:
-        """Describe the marks on an object; empty if it has none."""
+        """Describe the faults that are recorded in a resource's tags. Return an empty string if there are none."""
         return aws_marks.describe(obj["Tags"])
 
     def has_mark(self, obj: Json, mark: Mark) -> bool:
-        """Return whether an object has any of this mark's tags, including new tags that are not visible yet."""
+        """Return whether a resource has any of the tags that store this fault mark.
+
+        Tags that this process has written also count, even if AWS does not show them yet.
+        """
         return bool(aws_marks.tags_to_remove(obj["Tags"], mark)) or (
             mark in self.written_marks and not self.describe_marks(obj)
         )

@@ -39,7 +39,10 @@ ACTS_ON: Mapping[str, tuple[str, ...]] = {
     **dict.fromkeys(("aps:QueryMetrics", "aps:ListAlertManagerAlerts"), _WORKSPACES),
     **{action: arns for resources in RESOURCES.values() for action, arns in resources.acts_on.items()},
 }
-"""The ARN patterns for each action. Unlisted actions are reads that require ``*``, or belong to plug-ins."""
+"""Maps each IAM action to the ARN patterns on which the policy allows it.
+
+An action that is not listed is either a read that requires ``Resource: *``, or comes from a plug-in.
+"""
 
 NEED_NONE = frozenset({"sts:GetCallerIdentity"})
 """Actions that need no IAM permission."""
@@ -70,7 +73,10 @@ class Reach(Value):
         return sorted({role.format(account=account) for account in self.accounts or ("*",)})
 
     def own_roles(self, role: str) -> list[str]:
-        """Return the ARN patterns that match a role in the account where the policy is attached."""
+        """Fill in the ``{account}`` placeholder of a role ARN, for use in a policy in the role's own account.
+
+        Unless exactly one account is configured, the ARN's account field becomes ``*`` to keep the policy short.
+        """
         return self.roles(role.replace(":{account}:", f":{self._account}:"))
 
     @property

@@ -79,7 +79,7 @@ THROTTLED = frozenset(
 
 
 class StaleCredentials(Forbidden):
-    """AWS rejected the credentials. The credentials file may already contain new ones."""
+    """AWS rejected the credentials. Reloading them may help, because the credentials file may have been updated."""
 
 
 class DryRunSucceeded(PlatformError):
@@ -98,7 +98,7 @@ def error_of(call: Call, error: Exception) -> SimianError:
 
 
 def unexpected_answer(call: Call, why: str) -> SimianError:
-    """Return the error for a response that cannot have come from AWS."""
+    """Return the error to raise for a response that does not appear to be from AWS, such as a proxy's web page."""
     text = f"{call}: the response does not appear to be from AWS ({why}); check the endpoint and any proxy"
     return Unknown(f"{text}; {_PERHAPS}") if call.act else PlatformError(text)
 

@@ -39,7 +39,7 @@ class ClientKey(NamedTuple):
 
 
 def loader(settings: AwsSettings) -> Load:
-    """Return a function that loads the configured credentials, or fake ones for the embedded AWS.
+    """Return a function that loads the configured credentials. The embedded AWS simulator gets fake credentials.
 
     Raises:
         ConfigError: there is no such profile, or its files cannot be read.

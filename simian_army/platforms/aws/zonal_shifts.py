@@ -1,6 +1,6 @@
 """Zonal shifts in Application Recovery Controller (ARC).
 
-A shift cannot be tagged, so a fault stores its mark in the shift's comment.
+A shift cannot be tagged, so the fault's mark (its signed record) is stored in the shift's comment instead.
 """
 
 from __future__ import annotations
@@ -25,7 +25,10 @@ ARC = "arc-zonal-shift"
 FAULT = "zone-shift"
 
 SHIFTS = "zonal-shift"
-"""A fault lists this value in ``other_marked_kinds`` so that recovery also searches zonal shifts for fault marks."""
+"""The kind name for zonal shifts.
+
+A fault that starts shifts lists this in ``other_marked_kinds``, so that crash recovery also looks for leftover shifts.
+"""
 
 _PREFIX = "simian-army"
 _MAC_LENGTH = 32  # truncated: a comment holds 128 characters, and a fleet name takes up to 40
@@ -49,7 +52,10 @@ class Shift(Value):
 
     @property
     def mark(self) -> Mark | None:
-        """The unverified mark in the comment, with a truncated signature. None if the comment is not a mark."""
+        """The fault mark stored in the shift's comment, or None if there is none.
+
+        The comment holds only the start of the mark's signature, which is not verified here.
+        """
         try:
             prefix, fleet, run, deadline, mac = self.comment.split(" ")
             until = datetime.strptime(deadline, _DEADLINE).replace(tzinfo=UTC)
@@ -58,13 +64,13 @@ class Shift(Value):
         return Mark(fleet, run, FAULT, until, {"zone": self.zone}, mac) if prefix == _PREFIX else None
 
     def belongs_to(self, mark: Mark) -> bool:
-        """Return whether the shift's comment names this mark's fleet and run."""
+        """Return whether the shift's comment has the same fleet and run ID as this fault mark."""
         claimed = self.mark
         return claimed is not None and (claimed.fleet, claimed.run) == (mark.fleet, mark.run)
 
 
 def comment_of(mark: Mark) -> str:
-    """Encode a mark as a zonal shift comment: ``simian-army FLEET RUN DEADLINE SIGNATURE``."""
+    """Return the comment that identifies a fault's zonal shift: ``simian-army FLEET RUN DEADLINE SIGNATURE``."""
     return f"{_PREFIX} {mark.fleet} {mark.run} {mark.deadline.astimezone(UTC):{_DEADLINE}} {mark.mac[:_MAC_LENGTH]}"
 
 

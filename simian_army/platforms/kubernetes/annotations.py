@@ -1,4 +1,4 @@
-"""Read an annotation, such as the one that approves runs, and identify its author."""
+"""Read an object's annotation, such as ``simian-army/approve``, and find out who set it."""
 
 from __future__ import annotations
 
@@ -78,7 +78,10 @@ def _has_written(entry: ManagedFields, key: str) -> bool:
 
 
 class ApprovalAnnotations(Value):
-    """Reads the annotation that approves runs. Reads are not retried, because callers poll."""
+    """Reads the ``simian-army/approve`` annotation, which users set to approve a run.
+
+    Failed reads are not retried, because callers poll.
+    """
 
     client: KubernetesClient
 

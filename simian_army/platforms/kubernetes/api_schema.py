@@ -104,7 +104,7 @@ def find_mistakes(content: Json) -> Iterator[FieldMistake]:
 
 
 def _wrong_kind(content: Json) -> FieldMistake | None:
-    """Return the error in the kind or API version, if the object looks like a misspelled built-in kind."""
+    """Return an error if the object seems meant as a built-in kind, but has a wrong ``kind`` or ``apiVersion``."""
     version, kind = str(content.get("apiVersion") or ""), content.get("kind")
     if {"metadata", "spec"}.isdisjoint(str(key).lower() for key in content) or "." in version:
         return None  # such as Helm's Chart.yaml, or a custom resource
@@ -129,7 +129,7 @@ def _closest_kind(kind: str) -> str:
 
 
 def _same_word(name: str, content: Json) -> str:
-    """Suggest renaming a field if ``content`` has the field ``name`` with the wrong capitalization."""
+    """Return a hint if ``content`` has the field ``name`` in the wrong case, such as ``Kind`` for ``kind``."""
     found = next((key for key in content if str(key).lower() == name), None)
     return f"field names are case-sensitive, so rename {found} to {name}" if found else ""
 
@@ -181,7 +181,7 @@ def _check_value(kind: str, value: Any, path: str) -> Iterator[FieldMistake]:
 
 
 def _check_parts(whole: str, kind: str, value: Any, path: str) -> Iterator[FieldMistake]:
-    """Check each element of a ``List`` or ``Dict`` against its type."""
+    """Check that ``value`` is a list or mapping of elements of type ``kind``. ``whole`` is ``List`` or ``Dict``."""
     if whole == "List" and isinstance(value, list):
         for number, item in enumerate(value):
             yield from _check_value(kind, item, f"{path}[{number}]")

@@ -21,7 +21,7 @@ PATCHES_AT_ONCE = 32
 """The maximum number of concurrent patches. Reverting 1,000 faults was 40% faster with 32 than with 8."""
 
 SENDING = 10.0
-"""The time limit for sending a batch of patches, in seconds. The caller sends the rest in its next attempt."""
+"""The time limit for sending a batch of patches, in seconds. Unsent patches are left for the caller's next attempt."""
 
 EVICTING = 120.0
 """The time limit for sending a batch of evictions, in seconds. Any remaining pods are not evicted."""

@@ -1,4 +1,4 @@
-"""Check that a cluster grants the agent's permissions, and report the RBAC rule to add for each missing one."""
+"""Check that the agent has the permissions it needs in a cluster, and suggest an RBAC rule for each missing one."""
 
 from __future__ import annotations
 
@@ -81,7 +81,10 @@ class Checks(Value):
         return False
 
     def optional_kinds(self, selectors: Iterable[Selector]) -> Iterator[Evidence]:
-        """Report whether each selected custom resource is installed. The check fails only if none is installed."""
+        """Report whether the CRD is installed for each custom resource kind that the selectors target.
+
+        The check fails only if all of these CRDs are missing.
+        """
         selected = dict.fromkeys(KINDS.get(selector.kind) for selector in selectors)
         kinds = [kind for kind in selected if kind and kind.optional]
         missing = [kind for kind in kinds if not self._is_installed(kind)]
@@ -128,9 +131,8 @@ class Checks(Value):
     def permissions(self, wants: PermissionNeeds) -> Iterator[Evidence]:
         """Check each permission that the agent needs, in each namespace.
 
-        A missing optional permission is reported but does not fail the check. Two kinds of permission are not checked:
-        those for custom resources that are not installed, and those for watches that only reduce the number of
-        requests.
+        A missing optional permission is reported but does not fail the check. Permissions for custom resources that are
+        not installed are skipped, as are ``watch`` permissions that are only an optimisation.
         """
         known: list[Selector] = []
         for selector in wants.finds:
@@ -187,7 +189,7 @@ class Checks(Value):
         return () if status.get("incomplete", True) else status.get("resourceRules") or ()
 
     def _check(self, permission: Grant, rules: Sequence[Mapping[str, Any]], optional: Collection[Grant]) -> Evidence:
-        """Return whether a permission is granted. The server is queried only if no known RBAC rule grants it."""
+        """Check whether the agent has a permission. If none of ``rules`` grants it, query the API server."""
         scope, group, resource, verb, name = permission
         plural, _, sub = resource.partition("/")
         action = f"{verb} {resource}{name and f' {name}'} {f'in {scope}' if scope else 'in the whole cluster'}"

@@ -84,8 +84,8 @@ class KubernetesClient:
     def read(self, call: Call, started: Started | None = None) -> bytes:
         """Return the body of a successful response, retrying while the server is unreachable or overloaded.
 
-        An overloaded server specifies how long to wait before retrying. The call fails immediately if that delay
-        exceeds ``timeout`` seconds for a list, or ``QUICK`` seconds for any other read.
+        Retries respect the server's Retry-After header. If the total wait would be too long, the call fails immediately
+        instead. The limit is ``self.timeout`` seconds for a list, and ``QUICK`` seconds for other reads.
 
         Raises:
             Forbidden, Gone, PlatformError: the last attempt failed.
@@ -169,7 +169,7 @@ class KubernetesClient:
             return self.session
 
     def headers(self) -> tuple[Header, ...]:
-        """Return the headers that authenticate a connection outside the pool."""
+        """Return the User-Agent and authentication headers, for opening a separate connection such as a WebSocket."""
         return (("User-Agent", user_agent()), *self._credentials(self.session))
 
     def _credentials(self, session: Session) -> tuple[Header, ...]:

@@ -1,4 +1,7 @@
-"""List the in-cluster addresses to which a fault on an external host must never forward traffic."""
+"""List the cluster's internal addresses.
+
+A fault that proxies traffic to an external host uses this list to avoid forwarding traffic back into the cluster.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ class ObjectReader(Protocol):
 
 
 def inside_addresses(lists: ObjectReader, own_namespaces: Iterable[str], server: str) -> list[str]:
-    """Return the addresses and networks of all nodes and their pods, of the API server, and of our own Services.
+    """Return the CIDRs that cover the cluster's nodes, pods and API server, and Simian Army's own Services.
 
     ``server`` is the URL at which we reach the API server. It is needed because no cluster object holds the server's
     public address.

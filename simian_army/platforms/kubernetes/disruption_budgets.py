@@ -33,7 +33,8 @@ def _is_label(pair: tuple[object, object]) -> bool:
 class Budget(Value):
     """A PodDisruptionBudget.
 
-    ``selects`` is None if its selector cannot be read. ``label`` is a label that its selector requires, if any.
+    ``selects`` tests whether a pod's labels match the budget's selector, and is None if the selector cannot be parsed.
+    ``label`` is one of the labels that the selector requires, if any, and is used to index the budget.
     """
 
     scope: str
@@ -44,7 +45,7 @@ class Budget(Value):
 
 
 class Budgets(Value):
-    """PodDisruptionBudgets, indexed by namespace and ``label``.
+    """PodDisruptionBudgets, indexed by namespace and then by one of the labels that their selector requires.
 
     Without the index, matching thousands of budgets against each workload would take seconds. If a namespace is
     missing from ``known``, its budgets could not be read.
@@ -119,7 +120,10 @@ def scaled_by(autoscaler: Json) -> Scaled:
 
 
 def autoscaler_of(autoscaler: Json) -> Autoscaler:
-    """Return a HorizontalPodAutoscaler's replica limits, and the object and field that set its minimum."""
+    """Return a HorizontalPodAutoscaler's minimum and maximum replicas, and where the minimum is configured.
+
+    If KEDA manages the autoscaler, the minimum is configured in the ScaledObject that owns it.
+    """
     spec = at(autoscaler, "spec") or {}
     least, most = spec.get("minReplicas", 1), spec.get("maxReplicas") or 0
     for owner in at(autoscaler, "metadata.ownerReferences") or ():
@@ -131,7 +135,8 @@ def autoscaler_of(autoscaler: Json) -> Autoscaler:
 class LimitedWorkload(Value):
     """A workload to check against PodDisruptionBudgets and autoscalers.
 
-    ``wanted`` is its desired pod count. ``labels`` and ``ready`` describe one of its pods.
+    ``wanted`` is its desired pod count. ``labels`` are the labels of the pod to be disrupted, and ``ready`` is whether
+    that pod is ready.
     """
 
     scope: str
@@ -233,7 +238,10 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
 
 
 def _fix_for(budget: Json, pods: object, workload: LimitedWorkload) -> Fix | None:
-    """Return the fix for a budget that allows no disruption even when all ``pods`` are healthy; otherwise None."""
+    """Suggest a fix if a PodDisruptionBudget blocks every eviction even when all pods are healthy.
+
+    ``pods`` is the number of pods that the budget covers. Return None if the budget does not have this problem.
+    """
     spec = at(budget, "spec") or {}
     try:
         if not isinstance(pods, int) or healthy_pods_needed(spec, pods) < pods:

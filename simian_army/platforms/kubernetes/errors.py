@@ -13,10 +13,10 @@ from simian_army.platforms.kubernetes.request import Call
 
 _SHOWN = 200
 _DENIED = re.compile(r"is forbidden: (?!User |$)|denied (the )?request")
-"""Matches the error message for an object that a quota, limit, policy or webhook rejected, as opposed to RBAC.
+"""Matches the error message when admission control (a quota, limit, policy or webhook) rejects an object.
 
-Such a response has status 400, 403 or 422. An empty reason does not match, because that is how the server denies an
-exec request that lacks permission.
+Such a response has status 400, 403 or 422. RBAC denials do not match: their "is forbidden:" is followed by "User" or,
+for an exec request, by nothing.
 """
 
 _ANONYMOUS = 'User "system:anonymous"'

@@ -24,7 +24,10 @@ _ERROR_CHANNEL = 3
 
 
 def run(client: KubernetesClient, pod: Target, container: str, argv: Sequence[str], seconds: float) -> CommandResult:
-    """Run a command once; see ``KubernetesExecPort.run``."""
+    """Run a command in a pod's container, and wait up to ``seconds`` for it to exit.
+
+    The command is never retried, and its output is discarded. See ``KubernetesExecPort.run`` for the errors.
+    """
     query = [*(("command", word) for word in argv), ("container", container), ("stdout", "true"), ("stderr", "true")]
     call = Call("create", POD, pod.scope, pod.name, "exec", query=tuple(query))
     deadline = client.clock.monotonic() + seconds

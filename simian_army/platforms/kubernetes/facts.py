@@ -1,4 +1,7 @@
-"""Facts: the properties of an object that guards, monkeys and selectors use, under short names."""
+"""Extract ``Target.facts`` from Kubernetes objects.
+
+These are the properties that guards, monkeys and selectors use, such as a pod's ``phase`` and ``node``.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ TEMPLATES = {"cronjob": "spec.jobTemplate.spec.template"}
 
 
 def facts_of(kind: str, obj: Json) -> dict[str, Any]:
-    """Return the facts of a complete object: ``resourceVersion``, plus others that depend on its kind.
+    """Return an object's ``Target.facts``: its ``resourceVersion``, plus the following keys for each kind.
 
     - pod: ``phase``, ``node``, ``ready``, ``terminating``, ``mirror``.
     - node: ``unschedulable``, ``ready``.
@@ -53,9 +56,10 @@ def facts_of(kind: str, obj: Json) -> dict[str, Any]:
 
 
 def select_facts(kind: str, obj: Json, names: Collection[str]) -> dict[str, Any]:
-    """Return the named facts (see ``facts_of``) or fields by path (``spec.nodeName``). Unset fields are None.
+    """Return the requested ``Target.facts`` entries for an object.
 
-    The facts defined in core/workload_facts.py depend on other objects, so this package's workload_facts.py adds them.
+    Each name is a key from ``facts_of``, or a field path such as ``spec.nodeName``. Unset fields are None. Entries that
+    depend on other objects, such as disruption budgets, are added later by this package's workload_facts.py.
     """
     known = {**facts_of(kind, obj), OBJECT: obj}
     if ANNOTATIONS in names and isinstance(annotations := at(obj, ANNOTATIONS), dict):

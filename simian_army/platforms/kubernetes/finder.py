@@ -1,4 +1,4 @@
-"""Find the objects that match a selector, as targets with their owners and facts."""
+"""Find the Kubernetes objects that match a selector, look up their owners, and convert them to targets."""
 
 from __future__ import annotations
 
@@ -34,7 +34,11 @@ ON_NODE = "spec.nodeName"
 RUNNING = ("status.phase", "Running")
 
 MANY = 100
-"""With this many nodes or more, list all pods in full instead of listing pod metadata for each node."""
+"""The threshold for switching strategy when searching for the pods on certain nodes.
+
+Normally, pod metadata is listed node by node. If that would take this many requests or more, complete pods are listed
+instead, and filtered by node locally.
+"""
 
 Stands = tuple[tuple[str, tuple[str, ...]], ...]
 """Placement constraints: pairs of ``node``, ``zone`` or ``region`` and the name patterns that must match."""
@@ -67,10 +71,11 @@ def split_by_node(selector: Selector, nodes: Sequence[str]) -> list[Selector]:
 
 
 class ReadObject(Value):
-    """An object's metadata.
+    """The data extracted from a listed object in order to build a ``Target``.
 
-    If the object was read in full, the other fields hold its facts, its pod template's labels, and the data needed to
-    compute any requested facts that depend on other objects.
+    If only metadata was listed, just ``metadata`` is filled in. Otherwise, ``facts`` holds the values for
+    ``Target.facts``, and ``template`` holds the pod template's labels. ``workload`` is set if related objects, such as
+    disruption budgets, must also be looked up.
     """
 
     metadata: Meta
@@ -84,7 +89,8 @@ class Finder(Value):
 
     - ``namespaces``: the configured namespace patterns.
     - ``made``: returns whether a given pod was created by one of our faults.
-    - ``keep``, ``floors``: the lower limits on a workload's pod count (see workload_facts.py).
+    - ``keep``: how many of a workload's pods must stay ready.
+    - ``floors``: which other lower limits on the pod count to respect: ``pdb``, ``hpa`` or both.
     """
 
     lists: ObjectLists
@@ -101,8 +107,8 @@ class Finder(Value):
         pods on named nodes, or for the pods that use a ConfigMap or Secret. Such a selector describes a fault's blast
         radius, so it matches pods in any phase. If it names nodes, it also matches pods in every namespace.
 
-        A selector with ``placement`` finds only nodes and running pods. Pods that we created for a fault have the fact
-        ``made``.
+        A selector with ``placement`` finds only nodes and running pods. For pods that one of our faults created,
+        ``Target.facts["made"]`` is True.
 
         Raises:
             PlatformError: the kind is unknown, or a list is not complete.
@@ -161,7 +167,7 @@ class Finder(Value):
         return Owners(MetadataLists(self.lists), self.catalog, wide)
 
     def _facts(self, selector: Selector, entries: Sequence[ReadObject], *, wide: bool) -> list[Json]:
-        """Return each object's facts, including those that depend on other objects, such as disruption budgets."""
+        """Return each object's ``Target.facts``, adding data from related objects such as disruption budgets."""
         workloads = [entry.workload for entry in entries if entry.workload]
         if not workloads:
             return [entry.facts for entry in entries]
@@ -223,7 +229,7 @@ _new_target = constructor(Target)
 
 
 def make_target(kind: str, meta: Meta, family: Family, facts: Json = NOTHING) -> Target:
-    """Build a ``Target`` from an object's metadata, owners and facts."""
+    """Build a ``Target`` from an object's metadata and its chain of owners (``family``)."""
     labels: Mapping[str, str] = meta.labels or NOTHING
     scope = meta.name if kind == "namespace" else meta.namespace
     group = family.group
@@ -259,9 +265,9 @@ OURS = "simian-army/"
 
 
 def read_namespaces(lists: ObjectLists, names: Collection[str]) -> Mapping[str, Json]:
-    """Return each namespace's uid and its annotations that begin with ``simian-army/``.
+    """Return the UID and the ``simian-army/*`` annotations of each of these namespaces.
 
-    Unreadable namespaces are omitted, because the result is used only for advice.
+    Unreadable namespaces are omitted instead of raising an error, because the result is used only for suggestions.
     """
     try:
         return _read(lists, names)

@@ -26,9 +26,10 @@ PAGE_SIZE = 50
 
 
 class GameDayObject(Value):
-    """An unvalidated GameDay object.
+    """A GameDay custom resource as read from the cluster, before validation.
 
-    ``version`` is its resourceVersion, and ``order`` is the value of its command annotation.
+    ``version`` is its resourceVersion. ``order`` is the value of the ``simian-army/order`` annotation, which users set
+    to send a command to the game day.
     """
 
     namespace: str
@@ -66,7 +67,11 @@ class GameDayObjects(Value):
     namespaces: tuple[str, ...]
 
     def list(self, most: int) -> Listing:
-        """List up to ``most`` GameDays per namespace, plus up to ``most`` more whose status is missing or stale."""
+        """List the GameDays, returning up to ``most`` per namespace.
+
+        Once a namespace reaches that limit, only GameDays whose status is missing or out of date are added, up to twice
+        the limit.
+        """
         scopes, counts, kept = Scopes((self.namespaces,)), Counter[str](), Counter[str]()
         seen, errors = set[str](), list[str]()
         objects: list[GameDayObject] = []

@@ -46,8 +46,8 @@ _lists = msgspec.json.Decoder(_List)
 class HaltAnnotations(Value):
     """Reads and writes the annotations that halt the fleet. Reads are not retried, because callers poll.
 
-    A halt's author and time come from the annotation's field manager, such as ``kubectl-annotate``. If
-    ``confined`` is given, only the namespaces that it lists are read, one by one.
+    Who set a halt, and when, is taken from ``managedFields``, so the author is a name such as ``kubectl-annotate``. If
+    ``confined`` is set, only those namespaces are read, with one request each.
 
     Raises (every method): Forbidden, PlatformError.
     """

@@ -96,9 +96,10 @@ class Group(Value):
 
 
 class CustomHealth(Value):
-    """A custom resource's health.
+    """The health of a custom resource that runs pods, such as an Argo Rollout.
 
-    ``counted_by`` is the workload that holds the resource's replica count, and that an autoscaler may scale.
+    ``counted_by`` identifies the object that defines the replica count: either the resource itself, or a workload that
+    it owns. Autoscalers are matched against that object.
     """
 
     health: Health
@@ -106,7 +107,7 @@ class CustomHealth(Value):
     workload: Json = NOTHING
 
     def with_floors(self, limits: Sequence[Limit], target: Target) -> Health:
-        """Return the health, with the disruption limits from PodDisruptionBudgets and autoscalers added."""
+        """Return a copy of ``health`` that includes how many pods each PDB and autoscaler lets the workload lose."""
         return add_floors(self.health, limits, self.counted_by, target, self.workload)
 
 
@@ -158,7 +159,7 @@ def read_health(finder: Finder, target: Target, kinds: Sequence[str] = ()) -> He
 
 
 def add_floors(health: Health, limits: Sequence[Limit], group: Group, target: Target, workload: Json) -> Health:
-    """Return the health, with the disruption limits from PodDisruptionBudgets and autoscalers added."""
+    """Return a copy of ``health`` that includes how many pods each PDB and autoscaler lets the workload lose."""
     labels = target.labels if target.kind == "pod" else pod_labels(target.kind, workload) or {}
     is_up = target.facts.get("ready") is not False
     limited = LimitedWorkload(target.scope, group.kind, group.name, labels, is_up, health.wanted)
@@ -215,7 +216,10 @@ def count_ready(group: Group, workload: Json, find_ready: Callable[[str, str], f
 
 
 def job_health(group: Group, job: Json) -> Health:
-    """Return the health of a Job that is itself the target. A Job serves no requests, but must keep running."""
+    """Return the health of a Job that a fault targets directly.
+
+    A Job serves no requests, so it counts as healthy if it has completed, or is running with at least one ready pod.
+    """
     status = job.get("status") or {}
     conditions = {
         condition.get("type"): condition

@@ -152,7 +152,7 @@ _FOR_TEST_PODS = (
         optional=True,
     ),
 )
-"""The kinds that are read to choose a test pod's priority class and labels."""
+"""The kinds that a resilience test reads in order to choose a priority class and labels for the pod that it creates."""
 
 RESOURCES = {
     f"{kind.plural}.{kind.group}": kind
@@ -167,12 +167,16 @@ POLICY_REPORTS = (
 )
 """The policy report kinds used by Kyverno and other tools. The fields that we use are the same in each.
 
-Findings are written as the first kind that the cluster serves.
+Simian Army writes its own reports using the first of these kinds that is installed in the cluster.
 """
 
 
 MAKERS = frozenset({"deployment", "replicaset", "statefulset", "daemonset", "job", "cronjob"})
-"""The kinds that create pods. They are read in full, because their pod template's labels can opt in or out."""
+"""The workload kinds, which create pods.
+
+Reading only their metadata is not enough, because a label in the pod template can opt the workload in to or out of
+faults.
+"""
 
 PDB, HPA = "pdb", "hpa"
 FLOORS = {PDB: BUDGET, HPA: AUTOSCALER}
@@ -184,7 +188,10 @@ WEBHOOKS = {
     API_SERVICE: "API service",
     CRD: "conversion of",
 }
-"""The kinds that make the API server call a Service. Each value is the text that introduces the object in messages."""
+"""The kinds of object that configure the API server to call a Service.
+
+Each maps to the words that precede the object's name in messages, as in "validating webhook NAME".
+"""
 
 
 def find_kind(name: str) -> Kind:

@@ -1,4 +1,4 @@
-"""List objects page by page, and read the metadata of many individual objects."""
+"""List Kubernetes objects with pagination, and look up objects' metadata by name or owner reference."""
 
 from __future__ import annotations
 
@@ -45,7 +45,10 @@ PAGES_AHEAD = 2
 """The number of pages that may be prefetched while one is parsed."""
 
 MOST_WARNINGS = 10_000
-"""The maximum number of remembered warnings. A limit is needed because we are not notified of deleted objects."""
+"""The maximum number of read failures to remember in order to suppress duplicate warnings.
+
+Without a limit, the entries for deleted objects would accumulate forever.
+"""
 
 _RESTARTS = 3
 
@@ -92,7 +95,10 @@ class ReadWarnings(msgspec.Struct):
     _lock: threading.Lock = msgspec.field(default_factory=threading.Lock)
 
     def note(self, what: Hashable, reason: str, **words: str) -> None:
-        """Record the result of a read. ``reason`` is empty on success, and ``words`` describe the read in the log."""
+        """Record the result of reading ``what``, and log a warning if the failure is new.
+
+        ``reason`` is the error message, or empty if the read succeeded. ``words`` are extra fields for the log entry.
+        """
         with self._lock:
             before = self._reasons.pop(what, "")
             if reason:

@@ -1,4 +1,7 @@
-"""Serve reads from manifests, as if they had been applied to a cluster whose controllers had then settled."""
+"""An offline Kubernetes client that reads from manifests instead of a cluster.
+
+Objects appear as they would after being applied to a cluster and reconciled by its controllers.
+"""
 
 from __future__ import annotations
 

@@ -41,11 +41,13 @@ class Manifest(Protocol):
 
 
 def find_in_manifests(manifests: Sequence[Manifest], selectors: Sequence[Selector]) -> list[Target]:
-    """Return the matching objects as targets, with the facts ``FILE`` and ``LINE``.
+    """Return a target for each manifest that matches a selector.
 
-    A target's id is its index in ``manifests``. An object that belongs to several clusters (see
-    ``split_into_clusters``) is found once in each. If a cluster has no Services, the ``SERVICES`` fact is unknown,
-    because the Services may be defined in other files.
+    A target's id is its index in ``manifests``, and ``Target.facts`` includes its file and line.
+
+    The manifests may describe several clusters (see ``split_into_clusters``), and a shared object is returned once for
+    each. If a cluster's manifests contain no Services, a target's Services are reported as unknown, because they may be
+    defined in other files.
     """
     stored = [_with_metadata(number, manifest.content) for number, manifest in enumerate(manifests)]
     places = [(manifest.file, _identity(obj)) for manifest, obj in zip(manifests, stored, strict=True)]
@@ -89,7 +91,11 @@ def _with_metadata(number: int, obj: Json) -> Json:
 
 
 class Placed(Value):
-    """An object in a manifest file: its index, the parts of its file's path, and its identity within a cluster."""
+    """The location of an object among the manifest files.
+
+    ``number`` is its index in the list of manifests, and ``place`` is its file's path, split into components.
+    ``identity`` is its API group, kind, namespace and name.
+    """
 
     number: int
     place: tuple[str, ...]
@@ -101,8 +107,8 @@ def split_into_clusters(objects: Sequence[tuple[str, Hashable]]) -> list[list[in
 
     ``objects`` has one ``(file, identity)`` pair per object.
 
-    An object that is defined in two folders, or in two files of one folder, implies two clusters with one definition
-    each. An object that is defined once belongs to all clusters. Within a file, the last definition wins.
+    If two folders or files define the same object, as ``staging/`` and ``prod/`` might, they are assumed to describe
+    different clusters. An object that is defined once belongs to all clusters. Within a file, the last definition wins.
     """
     last = {(file, identity): number for number, (file, identity) in enumerate(objects)}
     placed = [Placed(number, Path(file).parts, identity) for (file, identity), number in last.items()]

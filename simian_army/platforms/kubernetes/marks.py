@@ -1,4 +1,4 @@
-"""Add a fault's mark to a Kubernetes object, remove it, and find marked objects."""
+"""Add, remove and find fault marks: the signed records that active faults leave on Kubernetes objects."""
 
 from __future__ import annotations
 
@@ -41,8 +41,8 @@ def add_mark(obj: Json, mark: Mark) -> list[Json]:
 def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda _: True) -> list[Json]:
     """Return the JSON Patch operations that remove a run's fault mark; empty if the object has no such mark.
 
-    A damaged mark is removed too. A mark from another run is left in place if ``genuine`` confirms that its signature
-    is valid for this object.
+    A damaged mark is removed too. Another fleet's mark is always left in place. So is another run's mark, provided that
+    its signature is valid for this object, which the ``genuine`` callback checks.
     """
     text = marks.mark_text(obj)
     present = marks.from_text(text) if text is not None else None
@@ -57,9 +57,10 @@ def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda 
 
 
 def is_created_by_us(key: bytes, fleet: str, meta: Meta) -> bool:
-    """Return whether our fleet created this pod for a fault.
+    """Return whether one of this fleet's faults created the pod.
 
-    Such a pod has either a fault mark that names the pod, or a copy of the mark on the controller that created the pod.
+    The proof is a signed fault mark in the pod's annotations. The mark either names the pod itself, or was copied from
+    the pod's controller.
     """
     if meta.annotations is None:
         return False

@@ -111,14 +111,17 @@ class SharedLabels:
 
 
 _REFUSALS = (("opt_out", annotation_key(OPT_OUT)), ("spare_on", annotation_key(SPARE_ON)))
-"""The opt-out annotations, as (field name, label key) pairs. They are always parsed and merged into the labels."""
+"""The annotations that exempt an object from faults. They are always parsed, and copied into the parsed labels.
+
+Each pair holds the attribute that the annotation is parsed into, and the label key that it is copied to.
+"""
 
 
 class MetadataParser:
-    """Parses object metadata, including our own annotations and those named in ``annotations``.
+    """Parses object metadata, skipping most annotations because they can be as large as the object itself.
 
-    The opt-out annotations and those named in ``annotations`` are merged into the labels. Other annotations are skipped
-    while parsing, because some are as large as the object itself.
+    Only Simian Army's own annotations and those listed in ``annotations`` are parsed. The listed annotations, and those
+    that opt an object out of faults, are also copied into the parsed labels.
     """
 
     def __init__(self, annotations: tuple[str, ...] = ()) -> None:
@@ -163,7 +166,7 @@ def _entry_with(annotations: Any) -> Any:
 
 WHOLE: msgspec.json.Decoder[Any] = msgspec.json.Decoder(dict[str, Any])
 PLAIN = MetadataParser()
-"""A parser that reads no additional annotations."""
+"""The default metadata parser, which skips all annotations except Simian Army's own."""
 
 _raw_list = msgspec.json.Decoder(_RawList)
 _PARSE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError)

@@ -64,7 +64,7 @@ class NodeZones(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def of(self, kind: str, obj: Json) -> dict[str, list[str]]:
-        """Return the node, zone and region of a pod or node, as the ``places`` fact. Unknown values are omitted."""
+        """Return the node name, zone and region of a pod or node, for ``Target.facts``. Unknown values are omitted."""
         if kind == "node":
             return _places(str(at(obj, "metadata.name")), at(obj, "metadata.labels") or {})
         if kind != "pod":

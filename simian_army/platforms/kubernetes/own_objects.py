@@ -80,7 +80,10 @@ class OwnObjects(Value):
         HaltAnnotations(self.lists.client).set(namespace, name, reason)
 
     def find_deployment(self, namespace: str, name: str) -> str:
-        """Return ``name``, or the Deployment's name in earlier chart versions if only that Deployment exists."""
+        """Return the name under which one of our Deployments is installed.
+
+        This is ``name``, unless the Deployment exists only under the name that older versions of the Helm chart used.
+        """
         older_names = [name.removesuffix(end) + older for older, end in OBJECTS.items() if name.endswith(f"-{end}")]
         for candidate in (name, *older_names):
             try:
@@ -124,7 +127,7 @@ class OwnObjects(Value):
 
 
 class OwnSecrets(Value):
-    """Implements ``SecretsPort`` for one cluster. Contents of Secrets are never logged."""
+    """Reads and writes Simian Army's own Secrets, and never logs their contents. Implements ``SecretsPort``."""
 
     lists: ObjectLists
 

@@ -30,9 +30,11 @@ class Owner(Value):
 
 
 class Family(Value):
-    """An object's owners, nearest first, followed by its namespace. ``group`` names the top-level owner.
+    """An object's chain of owners, such as a pod's ReplicaSet and Deployment.
 
-    ``facts`` is shared by all objects of the family, so that thousands of pods do not each need a dictionary.
+    ``levels`` lists the owners, nearest first, and then the namespace. ``group`` names the top-level owner. ``facts``
+    holds the ``Target.facts`` entries shared by all objects with these owners, so that thousands of pods can use one
+    dictionary.
     """
 
     levels: tuple[Level, ...]
@@ -76,9 +78,9 @@ class Owners(Struct):
     def prefer_one_list(self, namespaces: int, *, whole: bool = False) -> bool:
         """Return whether to use one cluster-wide list instead of a separate list for each namespace.
 
-        ``namespaces`` is the number of namespaces to list. One list is preferred if it is faster, or if the namespaces
-        are unknown. For complete objects (``whole``), separate lists are faster, because one response is parsed while
-        the server writes the others.
+        ``namespaces`` is the number of namespaces to list. One list is used if that number is large, or if the
+        cluster's namespaces are unknown. Listing complete objects (``whole``) favours separate lists, because one
+        response can be parsed while the server is still sending the others.
         """
         most = self.wide and not whole and namespaces * 2 >= len(self._namespaces)
         return most or namespaces > self.bulk.lists.separate or not self._namespaces
@@ -157,7 +159,11 @@ def template_labels(kind: str, obj: Json) -> Mapping[str, str]:
 
 
 def with_template(family: Family, name: str, labels: Mapping[str, str]) -> Family:
-    """Return an object's owner chain with its pod template's labels added as the first level, if there are any."""
+    """Return a copy of ``family`` with the workload's pod template inserted at the start of its ``levels``.
+
+    This lets the template's ``labels`` opt the workload in to or out of faults. If there are no labels, ``family`` is
+    returned unchanged.
+    """
     if not labels:
         return family
     return replace(family, levels=(Level("PodTemplate", name, labels), *family.levels))

@@ -9,8 +9,8 @@ use a real API server's audit log to check that no permission is missing or unus
 ``pods/exec``: the server checks this permission before running a command, but it never appears in the audit log.
 
 Simian Army always searches nodes and pods for fault marks, because an earlier configuration may have left marks behind.
-The fleet key needs no permission: the chart passes it in an environment variable, because a mounted Secret is readable
-by its group.
+Reading the fleet's signing key needs no permission, because the chart passes it in an environment variable. (A mounted
+Secret file would be group-readable.)
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ class PermissionNeeds(Value):
 
 
 def needs_of(settings: ClusterSettings, kinds: Sequence[object], finds: Sequence[Selector] = ()) -> PermissionNeeds:
-    """Return the features that determine which cluster permissions these faults and searches need."""
+    """Collect the inputs for computing RBAC permissions: the settings, the fault kinds and the target selectors."""
     ours = tuple(kind for kind in kinds if FaultOptions.of(kind).platform == PLATFORM)
     return PermissionNeeds(
         namespaces=settings.namespaces,
@@ -144,9 +144,10 @@ READ_FOR: Mapping[str, frozenset[str]] = {
     "scaled": frozenset({AUTOSCALERS}),
     "served": frozenset({SERVICES}),
 }
-"""Maps a ``when`` condition in ``TABLE`` to the target facts that enable it.
+"""The permissions that are needed only if a selector requests certain ``Target.facts`` entries.
 
-For example, the ``budgets`` permissions are needed only if a selector requests a fact about PodDisruptionBudgets.
+Each key is a ``when`` condition in ``TABLE``, and its value names those entries. For example, rows with
+``when="budgets"`` apply only if a selector requests data about PodDisruptionBudgets.
 """
 
 
@@ -202,7 +203,7 @@ class PermissionRow(Value):
 
     An empty ``when`` means always. The conditions are defined in ``_applies``.
 
-    ``where`` is one of:
+    ``where`` selects the namespaces in which the permissions are granted:
 
     - ``near``: the configured namespaces.
     - ``around``: the configured namespaces, or all namespaces if a fault may affect pods anywhere in the cluster.
@@ -210,7 +211,7 @@ class PermissionRow(Value):
     - ``cluster``: cluster-wide.
     - ``lease``, ``halt``, ``records``, ``home``: the namespaces of our own objects.
 
-    ``names`` restricts the permissions to named objects: our own objects, the configured ``namespaces``, or
+    ``names`` sets the rule's ``resourceNames``. It can refer to our own objects, the configured ``namespaces``, or
     kube-system (``root``), whose UID identifies the cluster.
     """
 

@@ -76,7 +76,10 @@ MARGIN = 2.0
 
 @with_older_names("KubernetesNearPort")
 class Kubernetes(Value):
-    """One cluster. Implements ``Platform`` and the ports for faults in core/ports/kubernetes.py. Thread-safe."""
+    """Finds, reads and modifies objects in one cluster. Thread-safe.
+
+    Implements ``Platform``, and the interfaces in core/ports/kubernetes.py that faults use.
+    """
 
     settings: ClusterSettings
     client: KubernetesClient
@@ -146,7 +149,10 @@ class Kubernetes(Value):
         return [replace(selector, scopes=(scope,)) for scope in scopes] if scopes else [selector]
 
     def for_check(self, target: Target) -> Kubernetes:
-        """Return a copy of this platform that prefetches and caches the objects needed to check one target."""
+        """Return a copy of this platform to use for one target's safety checks.
+
+        The copy prefetches and caches the objects that those checks read.
+        """
         client = TargetReads(self.client, target, self.checked_pods)
         lists = replace(self.finder.lists, client=client)
         return replace(self, client=client, finder=replace(self.finder, lists=lists))

@@ -41,7 +41,10 @@ RETRY_EVERY = 2.0
 """Seconds between list requests while the pods cannot be watched."""
 
 FEEDS_PER_NAMESPACE, MAX_FEEDS = 8, 64
-"""The maximum number of separate watches. Further workloads share a watch on their namespace or the cluster."""
+"""The maximum number of per-workload pod watches in one namespace, and in total.
+
+Beyond these limits, workloads share a namespace-wide or cluster-wide watch.
+"""
 
 
 class PodFeeds(Struct):
@@ -112,9 +115,10 @@ class PodFeeds(Struct):
 
 
 class Feed(Struct):
-    """A list of pods that one thread keeps up to date. ``listeners`` is keyed by workload.
+    """A cached list of pods, kept up to date by a background thread that notifies each workload's ``listeners``.
 
-    If ``since`` is set, the first watch starts at that resourceVersion, to catch pods that ended before the first list.
+    If ``since`` is set, the first watch starts at that resourceVersion, so that it also reports pods that terminated
+    before the initial list request.
     """
 
     finder: Finder
@@ -207,7 +211,7 @@ _UNKNOWN_OWNER = Target("", "", "", "", "", "", None, {})
 
 
 def _state(entry: Entry) -> PodState:
-    """Extract a pod's state, without its owner, so that long lists do not keep complete Pod objects in memory."""
+    """Reduce a listed Pod object to a ``PodState``, to save memory. The pod's owner is not filled in yet."""
     return pod_state(_UNKNOWN_OWNER, entry.whole or {})
 
 

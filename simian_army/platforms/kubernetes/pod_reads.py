@@ -16,7 +16,7 @@ MAX_LOG_BYTES = 2_000_000
 
 
 class PodReads(Value):
-    """Implements ``PodReadPort`` (core/ports/kubernetes.py)."""
+    """Reads a pod's log and Events, and watches it for changes. Implements ``PodReadPort``."""
 
     lists: ObjectLists
 

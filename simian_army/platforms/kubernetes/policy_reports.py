@@ -102,7 +102,10 @@ class PolicyReports(Value):
         return dict(found for call in self._lists(kind) for found in self.finder.lists.collect(call, compare))
 
     def _is_over(self, found: _Present, monkey: str) -> bool:
-        """Return whether an obsolete report may be deleted: it must belong to ``monkey`` or to a removed monkey."""
+        """Return whether ``monkey`` may delete this obsolete report.
+
+        A monkey may delete its own reports, and those of monkeys that are no longer configured to write reports.
+        """
         return found.monkey == monkey or found.monkey not in self.monkeys
 
     def _lists(self, kind: Kind) -> list[Call]:

@@ -36,7 +36,7 @@ Repeated: TypeAlias = dict[int, tuple[bytes, ...]]
 
 
 def _keys(*numbers: int) -> list[int]:
-    """Return the tags for these field numbers, for fields that hold a string or a nested message."""
+    """Convert protobuf field numbers to wire tags. The fields must be length-delimited (strings or nested messages)."""
     # A protobuf tag is the field number followed by three bits for the wire type; 2 is length-delimited.
     return [number << 3 | 2 for number in numbers]
 
@@ -177,9 +177,10 @@ class MetadataDecoder:
 
 
 def _single_fields(data: bytes, at: int, end: int) -> tuple[dict[int, bytes], int]:
-    """Return the non-repeated metadata fields by key, and the offset at which the other fields begin.
+    """Decode the non-repeated fields at the start of an ``ObjectMeta`` message, such as the name and UID.
 
-    Servers write fields in field-number order.
+    Return their raw values by protobuf tag, and the offset at which decoding stopped. This relies on the server writing
+    fields in field-number order, which puts these fields before the labels.
     """
     fields: dict[int, bytes] = {}
     while at < end and (key := data[at]) < _LABEL:  # _fields() inlined: a generator is too slow for large lists
@@ -207,7 +208,7 @@ def _message(data: bytes, start: int, end: int) -> dict[int, bytes]:
 
 
 def _fields(data: bytes, at: int, end: int) -> Iterator[tuple[int, int, int]]:
-    """Yield the key of each field of a message, and where its value starts and ends.
+    """Yield ``(tag, start, end)`` for each field of a protobuf message. The field's value is ``data[start:end]``.
 
     Raises:
         ValueError, IndexError: the message ends within a field, or is malformed.

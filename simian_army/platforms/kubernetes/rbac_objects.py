@@ -48,7 +48,11 @@ def _metadata(name: str, namespace: str) -> dict[str, Any]:
 
 
 def _rules(grants: Sequence[Grant]) -> Iterator[dict[str, Any]]:
-    """Merge grants that have the same verbs: one rule per API group, or per resource if the grants name objects."""
+    """Combine individual permissions into RBAC rules.
+
+    Resources share a rule if they have the same API group and verbs. Permissions on named objects get separate rules
+    for each resource, with ``resourceNames``.
+    """
     verbs: dict[tuple[str, str, str], list[str]] = {}
     for grant in grants:
         verbs.setdefault((grant.group, grant.resource, grant.name), []).append(grant.verb)

@@ -52,7 +52,9 @@ def find_ready_pods(lists: ObjectLists, scope: str, labels: str = "") -> list[Re
 
 
 def list_ready_pods(lists: ObjectLists, scope: str) -> Mapping[str, Sequence[ReadyPod]]:
-    """Return the ready pods, keyed both by their controller's UID and by their Deployment's UID.
+    """Return the ready pods, grouped by owner UID.
+
+    A Deployment's pods appear twice: under their ReplicaSet's UID and under the Deployment's UID.
 
     An empty ``scope`` means all namespaces.
 

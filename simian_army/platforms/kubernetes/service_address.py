@@ -59,7 +59,10 @@ def find_address(cluster: Kubernetes, target: Target) -> ServiceAddress | Reason
 
 
 def address_of(workload: Json, services: Iterable[Json]) -> ServiceAddress | Reason:
-    """Return the address of the best Service for a workload, chosen from the ``services`` in its namespace."""
+    """Return the address of a Service that selects the workload's pods, or the reason why none is usable.
+
+    ``services`` are the Services in the workload's namespace. They are tried in the order given by ``ranked_services``.
+    """
     # The template's labels: a Service that selects one pod of a StatefulSet is meant to fail with that pod.
     for service in ranked_services(services, pod_labels("deployment", workload) or {}, workload):
         if (ip := _cluster_ip(service)) and (port := next(_ports(service), None)):

@@ -25,8 +25,8 @@ IN_CLUSTER = "in-cluster"
 class OwnNames(Value):
     """The names of Simian Army's own objects in the cluster. A field is empty if there is no such object.
 
-    ``lease``, ``halt`` and ``records`` are the namespaces of the Lease, the halt ConfigMap and the records, and
-    ``home`` is the namespace of our ``deployments``. ``configmap`` is the name of the halt ConfigMap.
+    ``lease``, ``halt`` and ``records`` are the namespaces of the Lease, the halt ConfigMap and the watchdog's fault
+    records, and ``home`` is the namespace of our ``deployments``. ``configmap`` is the name of the halt ConfigMap.
     """
 
     fleet: str = ""
@@ -72,14 +72,14 @@ class ClusterSettings(Value):
     - ``floors``: the sources of lower limits on a workload's pod count, ``pdb`` and ``hpa`` (see
       disruption_budgets.py).
     - ``zones``: whether guards need the zones and regions of pods, which requires listing nodes.
-    - ``marked``: kinds of object that may have marks, besides nodes and pods.
+    - ``marked``: kinds of object that may have fault marks, besides nodes and pods.
     - ``annotations``: annotations that are read in addition to the labels.
     - ``exec``: whether faults may run commands in containers.
     - ``search_configmaps``: whether ConfigMaps are searched for the names of Services.
     - ``proxy_pods``: how faults run proxy pods.
     - ``webhooks``: whether guards need the Services that the API server itself calls.
     - ``pressure``: whether guards need the conditions of nodes.
-    - ``rollouts``: whether the immune system watches rollouts; ``rollback``: whether it may roll them back.
+    - ``rollouts``: whether rollouts are monitored for harm; ``rollback``: whether harmful ones may be rolled back.
     - ``revisions``: whether earlier revisions of workloads are read.
     - ``reports``: whether findings are written as PolicyReport objects.
     - ``policies``: whether guards read the policy reports of other tools.
@@ -87,7 +87,7 @@ class ClusterSettings(Value):
     - ``own``: the names of Simian Army's own objects.
     - ``owners``: the API group and resource name of each custom resource that owns workloads.
     - ``own_defaults``: the metadata added to every object that we create.
-    - ``fleet`` and ``key``: the name and key with which marks are signed.
+    - ``fleet`` and ``key``: the fleet's name and secret key, which are used to sign fault marks.
     """
 
     context: str = ""

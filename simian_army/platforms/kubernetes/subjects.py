@@ -1,4 +1,4 @@
-"""Extract an object's container images and revision, which identify what a fault tests; see ``core/subjects.py``."""
+"""Extract an object's container images and revision, to record which version was tested (see ``core/subjects.py``)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ WORKLOAD_REVISIONS = (
 
 
 class SubjectFacts(TypedDict):
-    """The images and revision of a target, which record the version that was tested. Unknown values are None."""
+    """The version of a target that a fault tested: its container images and its revision. Unknown values are None."""
 
     images: Mapping[str, str] | None
     revision: str | None

@@ -1,4 +1,4 @@
-"""Read the objects needed to check one target. Each is read once, and most are read concurrently."""
+"""Fetch the objects needed for a target's safety checks. Each object is read only once, and most in parallel."""
 
 from __future__ import annotations
 
@@ -54,9 +54,9 @@ class CheckedPods(Struct):
 
 
 class TargetReads(KubernetesClient):
-    """A thread-safe client that prefetches the objects that every check of a target needs, and caches responses.
+    """A thread-safe client that prefetches and caches the objects needed for one target's safety checks.
 
-    Create a new one for each check, so that no response is older than the check.
+    Create a new client each time a target is checked, so that no response from an earlier check is reused.
     """
 
     def __init__(self, client: KubernetesClient, target: Target, checked: CheckedPods) -> None:

@@ -34,10 +34,16 @@ A shorter watch would miss the final bookmark event, which the API server sends 
 """
 
 LEAST_LEAD = timedelta(seconds=WATCH_SECONDS + 0.5)
-"""The time needed to refresh the cache with watches. If a run is due sooner, its targets are listed instead."""
+"""The time needed to refresh the cached lists with watches.
+
+If a run is due sooner than this, its targets are fetched with ordinary list requests instead.
+"""
 
 MANY = 16
-"""A target search that needs more list requests than this uses no watches, since each would need its own connection."""
+"""The maximum number of lists to watch for one target search.
+
+Each watch needs its own connection, so a search that needs more lists than this uses no watches at all.
+"""
 
 WATCHED = frozenset({POD, NAMESPACE, *(KINDS[name] for name in MAKERS)})
 """The kinds that are cached and watched, because their lists can be large. Other kinds are listed every time."""
@@ -206,7 +212,10 @@ class Copies:
 
 @dataclass(slots=True)
 class CopiedLists(ObjectLists):
-    """Lists objects for a recurring target search. Metadata lists are cached, unless there are more than ``MANY``."""
+    """Lists objects for a target search that runs repeatedly, and caches the metadata lists between searches.
+
+    Caching is turned off if the search needs more than ``MANY`` lists.
+    """
 
     separate: ClassVar[int] = 3
     copies: Copies = field(kw_only=True)

@@ -1,4 +1,8 @@
-"""Compute the facts defined in ``core/workload_facts.py`` for many workloads at once, with a few list requests."""
+"""Look up the objects related to workloads, such as their disruption budgets, autoscalers and Services.
+
+A few list requests cover many workloads. The results go in ``Target.facts``, under the keys defined in
+``core/workload_facts.py``.
+"""
 
 from __future__ import annotations
 
@@ -78,7 +82,7 @@ class Workload(Value):
 
 
 class WorkloadFacts(Value):
-    """Reads the workload facts that depend on other objects, such as disruption budgets, from one cluster.
+    """Computes a workload's ``Target.facts`` entries that come from related objects, such as disruption budgets.
 
     ``keep`` is the number of pods that must stay ready, and ``floors`` names the kinds of limit to respect:
     PodDisruptionBudgets, autoscaler minimums or both (see disruption_budgets.py).
@@ -89,7 +93,7 @@ class WorkloadFacts(Value):
     floors: tuple[str, ...] = ()
 
     def read(self, names: Collection[str], workloads: Sequence[Workload], *, wide: bool) -> list[Json]:
-        """Return the facts in ``names`` for each workload. A fact that cannot be read is None.
+        """Return the requested ``Target.facts`` entries for each workload. A value that cannot be read is None.
 
         Read failures are logged. With ``wide``, each kind of object is listed in a single request for all namespaces.
         """
@@ -167,7 +171,10 @@ def _read_service(entry: Entry) -> Json | None:
 
 
 class RelatedObjects(Value):
-    """The workloads' PDBs, autoscalers, Services and pods, plus the cluster's nodes. None means unknown."""
+    """The objects related to a set of workloads: their PDBs, autoscalers, Services and pods, and the cluster's nodes.
+
+    A field is None if those objects were not requested or could not be read.
+    """
 
     keep: Amount
     floors: tuple[str, ...]

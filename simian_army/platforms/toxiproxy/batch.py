@@ -111,7 +111,10 @@ def _names(proxies: Proxies, toxic: Toxic) -> list[str]:
 
 
 def _absent(server: ProxyServer, proxies: Proxies, toxic: Toxic) -> Removal:
-    """Return the removal result for a toxic that was not found: its proxy's state, or why the proxy is unreadable."""
+    """Return the ``Removal`` for a toxic that was not found in ``proxies``.
+
+    The result holds the proxy's current state, or an error message if the proxy could not be read.
+    """
     proxy = proxies.get(toxic[0])
     if isinstance(proxy, str):
         call = server.client.call("GET", "/proxies")

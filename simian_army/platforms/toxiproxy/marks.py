@@ -1,4 +1,4 @@
-"""Store a fault's mark in the name of its toxic: the fleet, run and deadline, signed with the fleet key.
+"""Encode a fault's fleet, run and deadline in the name of its toxic, and sign them with the fleet's key.
 
 The name has a numeric suffix (``.1``, ``.2``) unless the fault's only toxic is a latency toxic. The suffix is not
 signed, because a name with another suffix still refers to the same fault.
@@ -54,9 +54,9 @@ def toxic_name(key: bytes, endpoint: str, proxy: str, mark: Mark) -> str:
 
 
 def names_for(name: str, types: Sequence[str]) -> list[str]:
-    """Return a numbered name for each toxic of one fault, given the toxics' types.
+    """Return the names for one fault's toxics: ``NAME.1``, ``NAME.2`` and so on, one for each entry in ``types``.
 
-    A single latency toxic gets no number, so that earlier releases still recognise it.
+    If the only toxic is a latency toxic, it gets no number, so that older Simian Army releases still recognise it.
     """
     return [name] if types == ["latency"] else [f"{name}.{number}" for number in range(1, len(types) + 1)]
 

@@ -200,7 +200,7 @@ class ProxyServer:
             raise PlatformError(f"{self.endpoint}: the proxy {name!r} has a name that cannot be used in a URL; {hint}")
 
     def _compare(self, name: str, proxy: Any, wanted: Mapping[str, Json]) -> None:
-        """Compare the toxics on the server with those that were sent."""
+        """Verify that the server stored the toxics as they were sent, and raise ``Unknown`` if it did not."""
         names = ", ".join(wanted)
         try:
             with self._explain_errors(f"verify {names}"):

@@ -1,4 +1,7 @@
-"""The effect of each FIS action on its targets, based on AWS's action reference. Unlisted actions are unknown."""
+"""Classify FIS actions by their effect on resources, based on AWS's action reference.
+
+For an action that is not listed here, the worst case is assumed.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +55,7 @@ _DEGRADING = frozenset(
 """Actions that have no lasting effect, and leave every instance available."""
 
 _SOME_TRAFFIC = ("dynamodb", "prefix-list", "s3", "s3express")
-"""The ``DISRUPT`` scopes that leave a subnet reachable from the rest of the VPC."""
+"""The ``scope`` values for which ``aws:network:disrupt-connectivity`` leaves a subnet reachable within its VPC."""
 
 _STRESS = (
     r"arn:[a-z-]+:ssm:[a-z0-9-]*::document/AWSFIS-Run-"
@@ -72,7 +75,10 @@ class Effect(Value):
 
 
 class Action(Value, rename="camel"):
-    """One action of a template. The values in ``targets`` are the names of targets that the template defines."""
+    """An action in an FIS experiment template.
+
+    Each value in ``targets`` names an entry in the template's ``targets`` section.
+    """
 
     action_id: str
     parameters: Mapping[str, str] = field(default_factory=dict)

@@ -1,4 +1,7 @@
-"""Apply a template target's filters as FIS does. If a match is uncertain, the resource counts as matching."""
+"""Predict which resources FIS may select, by evaluating an experiment template's resource filters locally.
+
+When in doubt, a resource is assumed to match.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,10 @@ from simian_army.platforms.aws.fis.template import SUBNET, VOLUME, Filter, Templ
 
 
 def may_choose(target: TemplateTarget, arn: str, tags: Mapping[str, str], described: Json) -> bool:
-    """Return whether FIS may select a resource for this target. ``described`` is empty if only tags were read."""
+    """Return whether FIS may select the resource ``arn`` for this target of an experiment template.
+
+    ``described`` is the resource's description from the AWS API, or empty if only its tags were read.
+    """
     if target.resource_arns:
         return arn in target.resource_arns
     has_tags = all(tags.get(key) == value for key, value in target.resource_tags.items())
@@ -17,7 +23,7 @@ def may_choose(target: TemplateTarget, arn: str, tags: Mapping[str, str], descri
 
 
 def _as_filters(target: TemplateTarget) -> Iterator[Filter]:
-    """Convert a target's supported parameters to filters."""
+    """Yield filters that are equivalent to the zone and VPC parameters of a subnet or volume target."""
     if target.resource_type not in (SUBNET, VOLUME):
         return
     if zone := target.parameters.get("availabilityZoneIdentifier"):

@@ -34,7 +34,10 @@ _DATABASES = ("amazon-rds", "amazon-elasticache", "RDSNetworkInterface", "Elasti
 
 
 def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Target]:
-    """Return the resources that match a ``Template.reach`` selector, with the facts defined in `template.py`.
+    """Return every resource that an FIS experiment template can affect.
+
+    ``selector`` must come from ``Template.reach``. Each result's ``Target.facts`` describes how the template affects
+    the resource, using the keys defined in template.py.
 
     Raises:
         Forbidden, PlatformError: a resource cannot be read.
@@ -49,9 +52,9 @@ def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Tar
 
 
 class _Reach(Value):
-    """Finds the resources that a template can affect.
+    """Finds the resources that an FIS experiment template can affect.
 
-    A resource that cannot be read causes an error, because FIS might select it.
+    An unreadable resource raises an error instead of being skipped, because FIS might still select it.
     """
 
     finder: Finder
@@ -214,7 +217,10 @@ class _Reach(Value):
         return replace(self._of_ec2("network-interface", obj["NetworkInterfaceId"], obj.get("TagSet")), facts=about)
 
     def _lost_in_stop(self, instance: Target, obj: Json) -> dict[str, str]:
-        """Return a fact that describes the permanent effect of stopping this instance; empty if there is none."""
+        """Describe the permanent effect of stopping this instance, such as erasing its instance store.
+
+        Return the description as a ``Target.facts`` entry, or an empty dictionary if there is no such effect.
+        """
         if instance.replaced:
             return {fis.LOST_IN_STOP: "which its Auto Scaling group would then terminate"}
         if self.storage.has_instance_store(self.client, str(obj.get("InstanceType"))):
@@ -255,12 +261,15 @@ class _Reach(Value):
 
 
 def _as_terminated(instance: Target) -> Target:
-    """Flag a terminated instance, and detach it from its group so that the guards do not count it."""
+    """Return a copy of the instance that is flagged as terminated.
+
+    The copy belongs to no group, so that guards do not count it as a group member.
+    """
     return replace(instance, group="", levels=(), facts={**instance.facts, fis.IS_TERMINATED: True})
 
 
 def _filters(target: TemplateTarget, by_id: str) -> list[list[Obj]]:
-    """Return the filters for each EC2 request.
+    """Return the EC2 filters that find a template target's resources, as one list of filters per request.
 
     IDs are passed in a filter, because a request with a list of IDs fails if any of them is unknown.
     """

@@ -1,4 +1,7 @@
-"""The parts of an FIS experiment template that determine its behaviour. Each experiment stores a copy of them."""
+"""Models for the parts of an FIS experiment template that determine its behaviour.
+
+FIS copies these parts into every experiment that it starts, so the same models also parse experiments.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +21,10 @@ from simian_army.platforms.aws.fis.actions import Action
 KIND = "experiment-template"
 
 DEFINITION = "definition"
-"""The fact that holds a template's full description, in the form that ``Template.read`` parses."""
+"""The key in ``Target.facts`` for FIS's full description of a template. Parse the value with ``Template.read``."""
 
 REACH = "experiment-reach"
-"""The selector kind that finds all resources that a template can affect."""
+"""A special ``Selector.kind``, used to search for all resources that an FIS experiment template can affect."""
 
 CHOSEN_BY, CARRIES, LOST_IN_STOP, UNFIT, IS_DATABASE = "chosenBy", "carries", "lostInStop", "unfit", "isDatabase"
 """The keys in ``Target.facts`` that describe a resource which an FIS template can affect.
@@ -34,7 +37,7 @@ CHOSEN_BY, CARRIES, LOST_IN_STOP, UNFIT, IS_DATABASE = "chosenBy", "carries", "l
 """
 
 IS_TERMINATED = "isTerminated"
-"""The name of the fact that flags a terminated or terminating instance, which FIS may still select."""
+"""The key in ``Target.facts`` that flags a terminated or terminating instance. FIS may still select such instances."""
 
 INSTANCE, SPOT, VOLUME, SUBNET = (f"aws:ec2:{name}" for name in ("instance", "spot-instance", "ebs-volume", "subnet"))
 GROUP, ROLE = "aws:ec2:autoscaling-group", "aws:iam:role"
@@ -57,7 +60,7 @@ ON_EXPERIMENTS = ("simian-army/fleet", "simian-army/run", "simian-army/deadline"
 """The keys of the tags that identify an experiment started by Simian Army."""
 
 OPT_IN_TAGS = ("simian-army/chaos", "simian-army/chaos.fis")
-"""The opt-in tags that a template's target may select by."""
+"""The tags that opt a resource in to FIS experiments. A template that selects resources by tag must require one."""
 
 DATABASE_READS = (
     "elasticache:DescribeCacheClusters",

@@ -52,7 +52,10 @@ class Resources(ABC):
         """Convert a description from ``get`` to a target."""
 
     def tags_to_select(self, target: Target) -> Mapping[str, str] | None:
-        """Return the tags to match a selector against, or None if they are unknown, which counts as a match."""
+        """Return the tags that a selector's tag query is matched against.
+
+        Return None if the tags are unknown. The target is then assumed to match.
+        """
         return target.labels
 
     def health(self, region_client: RegionClient, group: Group) -> Health:
@@ -61,7 +64,7 @@ class Resources(ABC):
         return Health(None, 0, 0, f"health unknown: cannot determine the desired size of {group}")
 
     def write_tags(self, region_client: RegionClient, arn: str, tags: Mapping[str, str]) -> None:
-        """Add the tags that mark an active fault, without propagating them to other resources."""
+        """Tag a resource to record an active fault. The tags must not propagate to other resources."""
         del region_client, tags
         raise Refused(f"{arn}: tagging is not supported for {self.kind} targets")
 

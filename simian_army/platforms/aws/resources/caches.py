@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 GROUP = "ReplicationGroup"
 
 SHARDS, AUTOMATIC_FAILOVER = "shards", "automaticFailover"
-"""Facts about a cache: its shard IDs, and whether automatic failover is enabled.
+"""The keys in ``Target.facts`` for a cache's shard IDs, and for whether automatic failover is enabled.
 
-Its ``standbys`` fact is the smallest replica count of any shard.
+A cache also has a ``standbys`` entry: the number of replicas in the shard that has the fewest.
 """
 
 _SMALL_PAGE = {"MaxRecords": 20}

@@ -20,12 +20,15 @@ if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
 STANDBYS, IS_CLUSTER, ENGINE, PENDING = "standbys", "isCluster", "engine", "pending"
-"""Facts about a database: its number of standbys, whether it is a cluster, its engine, and its pending changes."""
+"""The keys in a database's ``Target.facts``.
+
+They hold its number of standbys, whether it is a cluster, its engine, and its pending changes.
+"""
 
 MEMBERS = "members"
-"""The fact that lists a database's instances.
+"""The key in ``Target.facts`` for the list of a database's instances.
 
-Each has ``name``, ``writer``, ``zone``, ``class``, ``tier`` (lower tiers are promoted first), ``status`` and
+Each instance has ``name``, ``writer``, ``zone``, ``class``, ``tier`` (lower tiers are promoted first), ``status`` and
 ``pendingReboot`` (true if parameter changes apply at its next reboot).
 """
 
@@ -39,9 +42,12 @@ _ARN = "arn:{partition}:rds:{region}:{account}"
 
 
 class Databases(Resources):
-    """RDS, DocumentDB and Neptune databases, as targets of the kind ``database``. Their zone is the writer's zone.
+    """RDS, DocumentDB and Neptune databases, as targets of the kind ``database``.
 
-    ``get`` adds ``Instances`` (a cluster's instances, or the instance itself) and ``Members`` (see ``MEMBERS``).
+    A database counts as being in the Availability Zone of its writer instance.
+
+    ``get`` adds two keys to AWS's description. ``Instances`` holds the full description of each of the database's
+    instances, and ``Members`` holds a summary of each (see ``MEMBERS``).
     """
 
     kind: ClassVar[str] = "database"
@@ -115,7 +121,8 @@ def health_of_members(group: Group, arn: str, members: Mapping[str, str], parts:
     """Return the health of a database or cache from the states of its instances and its other components.
 
     ``members`` maps each instance's name to its state. ``parts`` does the same for other components, such as shards.
-    The first instance represents the target, because a failover takes that instance down.
+    The first entry in ``members`` stands for the instance that a failover takes down. In the result, that instance is
+    identified by the database's or cache's own ``arn``.
     """
     ids = {name: f"{arn}/{name}" if number else arn for number, name in enumerate(members)}
     up = frozenset(ids[name] for name, state in members.items() if state in _SERVING)

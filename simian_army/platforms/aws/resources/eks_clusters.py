@@ -24,7 +24,7 @@ CLUSTER = "EksCluster"
 
 
 class EksClusters(Resources):
-    """EKS clusters, as targets of the kind ``eks-cluster``. Each has a ``status`` fact, but no zone information."""
+    """EKS clusters, as targets of the kind ``eks-cluster``. ``Target.facts`` has their ``status``, but no zones."""
 
     kind: ClassVar[str] = "eks-cluster"
     group_kinds: ClassVar[tuple[str, ...]] = (CLUSTER,)

@@ -1,4 +1,4 @@
-"""FIS experiment templates. Each is named by its ID and forms its own group."""
+"""FIS experiment templates as targets. A target's name is the template ID, and each is the only member of its group."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ _NO_EXPERIMENT = "EXP0000000000000"
 
 
 class ExperimentTemplates(Resources):
-    """FIS experiment templates as targets. Those returned by a list request lack the ``definition`` fact."""
+    """FIS experiment templates, as targets of the kind ``experiment-template``.
+
+    Reading a template's definition takes an extra request, so ``find`` includes it only if ``Selector.facts`` is set.
+    """
 
     kind: ClassVar[str] = KIND
     group_kinds: ClassVar[tuple[str, ...]] = (KIND,)
@@ -86,7 +89,7 @@ class ExperimentTemplates(Resources):
 
 
 def _flaws(obj: Obj) -> dict[str, object]:
-    """Return the facts about a template that conformity rules need.
+    """Return the ``Target.facts`` entries that conformity rules use to check an FIS experiment template.
 
     ``alarms`` is the number of stop condition alarms. ``unbounded`` lists the template's targets that neither list ARNs
     nor filter by the opt-in tag.

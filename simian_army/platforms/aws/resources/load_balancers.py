@@ -31,7 +31,10 @@ _ABSENT_BALANCER = _ABSENT % "loadbalancer/app"
 
 
 class LoadBalancers(Resources):
-    """Load balancers, as targets of the kind ``load-balancer``. The ``type`` fact is ``application`` or ``network``."""
+    """Application and Network Load Balancers, as targets of the kind ``load-balancer``.
+
+    ``Target.facts["type"]`` is ``application`` or ``network``.
+    """
 
     kind: ClassVar[str] = "load-balancer"
     group_kinds: ClassVar[tuple[str, ...]] = (BALANCER,)

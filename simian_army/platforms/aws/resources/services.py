@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 class Services(Resources):
     """ECS services, as targets of the kind ``service``.
 
-    They have the facts from ``ecs.service_facts``, plus ``subnets`` (empty unless the network mode is awsvpc) and
-    the deployment setting ``maximumPercent``.
+    ``Target.facts`` holds the entries from ``ecs.service_facts``, plus ``subnets`` (empty unless the network mode is
+    awsvpc) and the deployment setting ``maximumPercent``.
     """
 
     kind: ClassVar[str] = "service"

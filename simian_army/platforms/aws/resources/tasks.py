@@ -28,8 +28,8 @@ _NO_TARGET_GROUP = "arn:{partition}:elasticloadbalancing:{region}:{account}:targ
 class Tasks(Resources):
     """ECS tasks whose current and desired status are both RUNNING, as targets of the kind ``task``.
 
-    Their facts are ``service`` (the service name, or empty), ``Name`` (the task ID), the images and the revision, plus
-    those from ``ecs.service_facts`` if the service can be read.
+    ``Target.facts`` holds ``service`` (the service name, or empty), ``Name`` (the task ID), the images and the
+    revision, plus the entries from ``ecs.service_facts`` if the service can be read.
     """
 
     kind: ClassVar[str] = "task"
