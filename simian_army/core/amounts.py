@@ -11,7 +11,7 @@ _AMOUNT = re.compile(r"([0-9]{1,6})\s*(%?)")
 
 
 class Amount(Value):
-    """A count of members or targets, or a percentage of them if ``percent`` is set."""
+    """A number of targets or group members, given either as a count (``2``) or as a percentage (``50%``)."""
 
     number: int
     percent: bool = False
@@ -35,11 +35,14 @@ class Amount(Value):
         return amount
 
     def of(self, total: int) -> int:
-        """Return this amount as a count out of ``total``, rounding a percentage up."""
+        """Convert this amount to a count. A percentage is taken of ``total`` and rounded up, so 50% of 5 is 3."""
         return -(-total * self.number // 100) if self.percent else self.number
 
     def at_most(self, total: int) -> int:
-        """Return this amount as an upper limit out of ``total``, rounding a percentage down but not below 1."""
+        """Convert this amount to a count, for use as a maximum.
+
+        A percentage is taken of ``total`` and rounded down, so 50% of 5 is 2. It is never rounded below 1.
+        """
         return max(1, total * self.number // 100) if self.percent else self.number
 
     def __str__(self) -> str:

@@ -35,7 +35,8 @@ class AnnouncedFault(NamedTuple):
 class AnnouncedWorkload(NamedTuple):
     """A workload that an announced fault would harm.
 
-    ``place`` is its group or id, and ``spare`` is the command that exempts the workload on the day of the fault.
+    ``place`` is the affected target's group, or the target's id if it has no group. ``spare`` is a command that the
+    workload's owners can run to opt out of faults for that day.
     """
 
     name: str
@@ -44,9 +45,10 @@ class AnnouncedWorkload(NamedTuple):
 
 
 class Announcement(Value):
-    """An advance notification to workload owners that the monkey ``entry`` may inject ``faults`` at the time ``at``.
+    """A notification that warns workload owners of an upcoming run.
 
-    No fault lasts longer than ``hold``. ``workloads`` lists the recipients' workloads that the faults would harm.
+    ``entry`` is the monkey's name, and ``at`` is when it will run. ``faults`` lists the faults that it may inject, and
+    ``hold`` is their maximum duration. ``workloads`` lists the recipients' workloads that would be harmed.
     """
 
     run: str
@@ -73,7 +75,10 @@ class Announcement(Value):
 
 
 def group_or_id(target: Target) -> str:
-    """Return a target's group, or its id if it has no group. The group stays the same when members are replaced."""
+    """Return a target's group, or its id if it has no group.
+
+    Announcements refer to the group where possible, because a pod may be replaced before the run starts.
+    """
     return target.group or target.id
 
 
@@ -139,7 +144,7 @@ class AnnouncementGuard(Value):
 
     @classmethod
     def of(cls, announcements: Sequence[Announcement]) -> AnnouncementGuard:
-        """Combine the announcements that different owners received for one run."""
+        """Create the guard for a run by merging the announcements that were sent to the different workload owners."""
         workloads = [workload for announcement in announcements for workload in announcement.workloads]
         return cls(
             faults=frozenset(fault for announcement in announcements for fault in announcement.faults),

@@ -35,9 +35,10 @@ class ApprovalObject(NamedTuple):
 
 
 class Approval(Value):
-    """The ids of the approved runs.
+    """The parsed approval annotation. ``runs`` holds the ids of the runs that it approves.
 
-    ``by`` and ``at`` say who wrote the annotation and when, according to the API server. They are hints, not proof.
+    ``by`` and ``at`` are who wrote the annotation and when, according to the API server. They are informational, and do
+    not prove who gave the approval.
     """
 
     runs: frozenset[str]
@@ -84,8 +85,8 @@ class PendingApproval(Value):
 def to_event_data(pending: PendingApproval) -> PendingData:
     """Return the payload of the PENDING event, which has everything another process needs to resume the fault.
 
-    The payload's stored key names must not change. The target's kind is stored as ``strikes``, and the time of the run
-    as ``at``.
+    Existing ledgers depend on the JSON keys, such as ``strikes`` for the target's kind and ``at`` for the time of the
+    run, so do not rename them.
     """
     run, fault, target = pending.run, pending.fault, pending.fault.target
     return PendingData(

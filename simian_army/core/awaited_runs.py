@@ -17,7 +17,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace
 
 RULE = "after-rollout"
-"""The ``rule`` value that identifies a FOUND event as scheduling a run after a rollout."""
+"""The rule name under which the ledger records, in a FOUND event, that a rollout has triggered a run."""
 
 LONGEST_WAIT = timedelta(days=7)
 """How long a run that was triggered by a rollout may wait to start before it is dropped."""
@@ -27,14 +27,17 @@ BEGUN = (Phase.FIRED, Phase.SKIPPED, Phase.FAILED)
 
 
 class AwaitedRun(Value):
-    """A monkey's pending run on one workload, whose rollout to ``revision`` completed at ``run.at``."""
+    """A run that was triggered by a workload's rollout and has not started yet.
+
+    ``revision`` is the revision that was rolled out, and ``run.at`` is when the rollout completed.
+    """
 
     run: Run
     workload: Target
     revision: str
 
     def event(self, event_factory: EventFactory, key: str) -> AuditEvent:
-        """Return the event that records this run, with a key from ``key_for``.
+        """Return the ledger event that records this run. ``key`` prevents duplicates; get it from ``key_for``.
 
         The event has no run id, because the run may never start.
         """
@@ -74,11 +77,11 @@ def read_awaited_runs(ledger: Ledger, now: datetime) -> Sequence[AwaitedRun]:
 
 
 def key_for(ledger: Ledger, monkey: str, workload: Target, revision: str, *, is_newest: bool) -> str:
-    """Return the ledger key for a monkey's run after a rollout to this revision, or "" if no run is due.
+    """Return the deduplication key for a run that a rollout triggers, or an empty string if no run is due.
 
-    Each revision gets one run. If the revision already had a run, that run's key is returned, so the ledger rejects the
-    duplicate. The exception is a run that was abandoned because the revision was rolled back too soon: the next rollout
-    to that revision gets a new key.
+    A monkey runs once per revision. If the revision already had a run, that run's key is returned, so the ledger
+    rejects the duplicate. The exception is a run that was abandoned because the revision was rolled back too soon: the
+    next rollout to that revision gets a new key.
 
     Raises:
         LedgerError: the ledger cannot be read.

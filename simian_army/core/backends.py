@@ -42,8 +42,8 @@ class Ledger(Protocol):
     def attempts(self, since: datetime) -> Sequence[Attempt]:
         """Return the faults that started at or after ``since``, oldest first, excluding dry runs.
 
-        Older faults are included if they are still active or if they failed and have not been analysed yet. Resilience
-        tests are omitted, unless their pod cannot be deleted.
+        An older fault is also included if it is still active, or if its run failed and still awaits `simian analyse`. A
+        resilience test is included only if its test pod cannot be deleted.
         """
         ...
 
@@ -52,7 +52,7 @@ class Ledger(Protocol):
         ...
 
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
-        """Return the faults that have no outcome yet, because their groups' recovery has not been evaluated.
+        """Return the faults for which the ledger does not yet record whether the affected groups recovered.
 
         Each fault is returned as a pair: its INTENDED event, and the event that ended it or marked it as STUCK (None if
         there is no such event).
@@ -70,15 +70,18 @@ class Ledger(Protocol):
         ...
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
-        """Return a monkey's JUDGED events for the runs that got an outcome within a range of rows, oldest first.
+        """Return the fault outcomes (JUDGED events) of the monkey named ``entry``, oldest first.
 
-        The range excludes row ``after`` and includes row ``to``. If a run has any JUDGED event in the range, all of its
-        JUDGED events are returned.
+        ``after`` (exclusive) and ``to`` (inclusive) are ledger row numbers. If any of a run's outcomes is in that
+        range, all of the run's outcomes are returned.
         """
         ...
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a ledger row number after which the monkey has no failed faults, or 0 if none has ever failed."""
+        """Return the ledger row number of the monkey's latest failed outcome, or 0 if it has none.
+
+        The number is an upper bound: once a failure has been analysed, the row of the analysis is used instead.
+        """
         ...
 
     def with_key(self, beginning: str, *, after: int = 0) -> Sequence[AuditEvent]:
@@ -195,7 +198,10 @@ class Watchdog(Protocol):
 
 
 class HaltState(Value):
-    """The active halts: ``halt`` stops the whole fleet, and each of ``scope_halts`` stops faults in one scope."""
+    """The halts that are currently in effect.
+
+    ``halt`` is the fleet-wide halt, if any. ``scope_halts`` lists the halts of individual scopes, such as namespaces.
+    """
 
     halt: Halt | None = None
     scope_halts: tuple[Halt, ...] = ()
@@ -223,7 +229,10 @@ class HaltSwitch(Protocol):
         ...
 
     def refresh(self) -> None:
-        """Start background reads of the halt sources that are due, and of the halts of recently requested scopes."""
+        """Start updating the cached halt state in the background.
+
+        This rereads each source that is due for a refresh, and checks the scopes that callers have recently queried.
+        """
         ...
 
     def new_events(self) -> Sequence[AuditEvent]:

@@ -27,7 +27,11 @@ class CachedRead(Struct, Generic[T]):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def refresh(self, max_age: float, version: object = None) -> None:
-        """Start a new read if the last one is at least ``max_age`` seconds old or the source's ``version`` changed."""
+        """Start a new read in the background if the cached result is stale.
+
+        The result is stale if the last read started at least ``max_age`` seconds ago, or if ``version`` has changed
+        since then.
+        """
         with self._lock:
             now = self.clock.monotonic()
             is_stale = now - self._started >= max_age or version != self._version

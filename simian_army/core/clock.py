@@ -88,9 +88,10 @@ def is_fresh(answer: ServerDate, clock: Clock) -> bool:
 
 
 def read_clocks(answer: ServerDate | None, clock: Clock) -> ClockReading | None:
-    """Return the current readings of the server's clock and ours, or None if no response had a Date header.
+    """Return the current time on both the server's clock and the local clock, or None if ``answer`` is None.
 
-    The server's clock is estimated as the Date header plus the monotonic time that has elapsed since the response.
+    The server's clock is estimated as the Date header in ``answer`` plus the monotonic time that has elapsed since the
+    response.
     """
     if answer is None:
         return None

@@ -73,7 +73,7 @@ class UsageError(SimianError):
 
 
 class LeaseTaken(UsageError):
-    """The command found no agent running, but then could not acquire the lease."""
+    """An agent took the leader lease just after this CLI command had checked that no agent was running."""
 
 
 class Refused(SimianError):
@@ -110,7 +110,7 @@ class Unknown(PlatformError):
     """The request was sent but got no response, so the change may or may not have been applied."""
 
     problem = ""
-    """The underlying error message, without the suffix that ``after`` adds. Empty unless created by ``after``."""
+    """The original error message that was passed to ``Unknown.after``, or empty if that constructor was not used."""
 
     @classmethod
     def after(cls, problem: str) -> Unknown:

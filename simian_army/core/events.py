@@ -133,9 +133,9 @@ class HeldFault(Value):
 
 
 class StoppedGroup(Value):
-    """The reason why a group is blocked from new faults: its last run failed and has not been analysed.
+    """A failed run that blocks new faults in a group until a user records the cause with `simian analyse`.
 
-    - ``since``: when the outcome was detected. ``outcome``: a human-readable description, classified by ``code``.
+    - ``since``: when the failure was detected. ``outcome``: a human-readable description, classified by ``code``.
     - ``groups``: other groups that did not recover from the same fault. They are blocked too.
     """
 
@@ -146,14 +146,14 @@ class StoppedGroup(Value):
 
 
 class Attempt(RenamedValue):
-    """A fault as summarised from the ledger.
+    """A summary of one past or active fault, built from its ledger events.
 
     - ``at``: when its intent was recorded. ``phase``: its latest phase.
     - ``open``: True until the fault reaches one of the phases in ``ENDS``.
     - ``target``, ``name``: the target's id and display name. ``places``: where the target ran at the time.
     - ``groups``: other groups that are expected to recover from the fault.
     - ``since``: when the fault became STUCK; None if it is not stuck.
-    - ``stopped``: set if the fault failed and its run has not been analysed, which blocks its group.
+    - ``stopped``: set if the run failed and still awaits `simian analyse`. Until then, the group gets no new faults.
     - ``cluster``: the uid of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
     """
 
@@ -235,12 +235,12 @@ def verdict_rows(verdicts: Iterable[Verdict]) -> list[VerdictRow]:
 
 
 def subjects_data(tested: Sequence[Subject], identity: Identity | None) -> EventData:
-    """Return the tested workloads and, if known, their cluster or account as event data."""
+    """Return an event payload that records which workloads were tested and, if known, in which cluster or account."""
     return EventData(tested=tested, location=Location.of(identity) if identity else None)
 
 
 def finding_data(finding: Finding) -> FindingData:
-    """Convert a finding, without its target, to the payload used in events and in ``--json`` output."""
+    """Convert a finding to the payload used in events and ``--json`` output. The target is not included."""
     return FindingData(
         rule=finding.rule,
         severity=finding.severity,
@@ -278,12 +278,15 @@ def intent_data(fault: Fault, deadline: datetime) -> IntentData:
 
 
 def fault_json(fault: Fault, deadline: datetime) -> dict[str, Any]:
-    """Return ``intent_data`` as JSON, for the watchdog's records."""
+    """Serialise a fault and its undo data for the watchdog, in the same JSON format as an INTENDED event's payload."""
     return dict(intent_data(fault, deadline).data)
 
 
 def _origin_of(data: IntentData) -> Identity | None:
-    """Return the cluster of a recorded fault. Earlier releases recorded only the cluster's uid, or nothing at all."""
+    """Return the cluster in which a fault was injected, or None if it was not recorded.
+
+    Earlier releases recorded only the cluster's uid, or nothing at all.
+    """
     if data.origin:
         found = OriginRow.from_json(data.origin.data, strict=True)
         return Identity(data.platform, found.id, found.endpoint, name=found.name, authority=found.authority)
@@ -299,7 +302,10 @@ def run_of(event: AuditEvent) -> Run:
 
 
 def fleet_of(fired: AuditEvent) -> str:
-    """Return the fleet name from a FIRED event's ``FLEET/MONKEY/TIME`` key, or an empty string for any other key."""
+    """Return the name of the fleet that started a run, given the run's FIRED event.
+
+    The name is parsed from the event's key. It is empty if the key does not have the form ``FLEET/MONKEY/TIME``.
+    """
     fleet, separator, _ = fired.key.partition(f"/{fired.entry}/")
     return fleet if separator else ""
 

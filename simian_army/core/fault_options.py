@@ -24,10 +24,16 @@ from simian_army.core.values import LazyMapping, Value, replace
 _ANY_TARGET = Target("", "", "", "", "", "", None, {})
 
 TARGET, NOBODY, BLAST_RADIUS = "target", "nobody", "blast_radius"
-"""The values of ``FaultOptions.unavailable``. The blast radius is everything affected apart from the target."""
+"""The values of ``FaultOptions.unavailable``, which declares what a fault makes unavailable.
+
+A fault may take down its target, nothing at all, or its blast radius (the other objects that it affects).
+"""
 
 STAYS = "the fault stays active until you revert it or start an agent"
-"""The ``FaultOptions.without_agent`` text for a fault that only the agent or the watchdog can revert."""
+"""The text that warns users that a fault will not end on its own if both the agent and the watchdog die.
+
+Fault kinds use it as their ``without_agent`` attribute.
+"""
 
 Permission: TypeAlias = tuple[str, str, str, str]
 """A Kubernetes RBAC permission: verb, API group, resource and subresource."""
@@ -91,7 +97,7 @@ class FaultOptions(Value):
     - ``shortest_hold``: the fault's minimum duration. A shorter ``hold`` in a configuration or game day is an error.
     - ``without_agent``: what happens to an active fault if both the agent and the watchdog are gone.
     - ``revert_all``: a method that reverts many faults in one scope with fewer requests than reverting each. It returns
-      evidence for each fault, in order, within 30 s. Faults that it did not reach are ``under_way``.
+      one ``Evidence`` per fault, in order, within 30 s, and sets ``under_way`` for any that it has not attempted yet.
 
     Resilience tests, which only the built-in ``test-pod`` kind runs (see ``engine/resilience_runs.py``):
 
@@ -185,7 +191,10 @@ class FaultOptions(Value):
             yield ParamProblem("hold", text, "increase `hold`")
 
     def stopped_by(self, fault: Fault) -> str:
-        """Return what this fault makes unavailable: TARGET, NOBODY, BLAST_RADIUS or an unrecognised value."""
+        """Return what this fault makes unavailable: ``TARGET``, ``NOBODY`` or ``BLAST_RADIUS``.
+
+        The value is not validated here, so a plug-in may supply some other string.
+        """
         return _todays_value(self.unavailable if self.unavailable_for is None else self.unavailable_for(fault))
 
     def disturbs_reach(self, fault: Fault) -> bool:
@@ -193,7 +202,7 @@ class FaultOptions(Value):
         return self.stopped_by(fault) == BLAST_RADIUS or self.degrades is True
 
     def most_stopped(self, fault: Fault) -> int | None:
-        """Return how many members of each group in the blast radius become unavailable. None means all."""
+        """Return how many members the fault takes down in each group in its blast radius, or None for all members."""
         return None if self.most_unavailable is None else int(self.most_unavailable(fault))
 
     def warnings_for(self, fault: Fault) -> tuple[str, ...]:
@@ -201,7 +210,10 @@ class FaultOptions(Value):
         return tuple(self.warnings(fault)) if self.warnings else ()
 
     def mark_swept(self, fault: Fault, others: Sequence[Target]) -> list[Target]:
-        """Return the targets in ``others``, with ``facts[SWEPT]`` set on each DaemonSet pod that the fault affects."""
+        """Flag the DaemonSet pods that this fault affects, since DaemonSet pods are otherwise assumed to be unharmed.
+
+        ``others`` is the fault's blast radius. Return a copy of it with ``Target.facts[SWEPT]`` set on those pods.
+        """
         if self.affects_daemonset_pod is None:
             return list(others)
         return [
@@ -248,9 +260,9 @@ class _SameAs:
 
 
 def add_new_names(kind: type) -> None:
-    """Add aliases to a fault kind's class, so that attributes declared under older names have their current names too.
+    """Add aliases to a fault class that uses old attribute names, so that the current names work too.
 
-    A subclass may use different names from its base class. As with any attribute, the nearest declaration wins.
+    If a class and its base class use different names for an attribute, the one that comes first in the MRO wins.
     """
     for older, new in FAULT_KIND.items():
         if _distance(kind, older) < _distance(kind, new) or not hasattr(kind, new):
@@ -283,8 +295,8 @@ class FaultKinds(Mapping[str, FaultKind]):
     def load_all(self) -> Self:
         """Load every fault kind and its options now, instead of on first use.
 
-        An upgrade may replace their files while the process is running. With lazy loading, an error in one kind's
-        options could also surface while faults of all kinds are being reverted.
+        Loading them later is risky. An upgrade may have replaced the modules on disk, and an error in one fault kind
+        could surface while other faults are being reverted.
         """
         list(self.options.values())
         return self

@@ -1,4 +1,4 @@
-"""Suggested fixes that several guards share, and functions for combining fixes."""
+"""Build and combine the fixes that guards suggest when they deny a fault."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
 
 
 def join_fixes(fixes: Sequence[Fix]) -> Fix | None:
-    """Combine the fixes for a guard's denial into one, since all of them are needed. Return None if there are none."""
+    """Merge several fixes that must all be applied into a single ``Fix``. Return None if ``fixes`` is empty."""
     different = list(dict.fromkeys(fixes))
     if len(different) < 2:
         return next(iter(different), None)
@@ -45,7 +45,10 @@ def join_fixes(fixes: Sequence[Fix]) -> Fix | None:
 
 
 def agree_on_members(denied: Sequence[Verdict]) -> list[Verdict]:
-    """Where several guards suggest enlarging the same group, make them all suggest the largest of those sizes."""
+    """Return the denials, adjusted so that they give consistent advice on scaling up each group.
+
+    For example, if one guard suggests 3 replicas and another suggests 4, both verdicts will suggest 4.
+    """
     fixes = [verdict.fix for verdict in denied if verdict.fix and verdict.fix.key == _MEMBERS]
     enough = {fix.place: fix for fix in sorted(fixes, key=_count)}
     return [

@@ -1,4 +1,4 @@
-"""Optional attributes of a guard, which declare when it is called and how its verdict can change.
+"""Optional attributes that a guard can set to declare when it should be called and when its verdict may change.
 
 They are read once, when the guard is loaded.
 """
@@ -51,15 +51,17 @@ class GuardOptions(Value):
 
     For ``early`` guards, which may be called for thousands of targets:
 
-    - ``differs``: a method that returns whether a target's id, name, age or facts could give it a different verdict
-      from the members of its group with the same labels. Set it to None if they never could. Default: always True.
+    - ``differs``: a method that returns whether a target must be checked individually, because the verdict may depend
+      on its id, name, age or ``Target.facts``. Otherwise, group members with the same labels share one verdict. Set
+      ``differs`` to None if they can always share it. Default: always True.
     - ``changes``: a method that returns the first time after ``now`` at which a target's verdict may change, or None
       if it never will. Default: at any time.
 
     For guards that need more than the scene provides:
 
-    - ``looks_back_to``: a method that returns how far back ``scene.recent`` must be complete. Default: a few days.
-    - ``read_ahead``: a method that starts fetching, in the background, the data that the guard needs for any target.
+    - ``looks_back_to``: a method that returns the earliest time that the fault history in ``scene.recent`` must cover.
+      Default: a few days ago.
+    - ``read_ahead``: a method that starts fetching, in the background, any data that does not depend on the target.
     """
 
     early: bool = False

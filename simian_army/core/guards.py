@@ -24,10 +24,11 @@ PLUGINS = "safety.guards"
 
 
 class Guards(Sequence[Guard]):
-    """A sequence of guards in calling order. ``options`` lists each guard's options, in the same order.
+    """The guards, in the order in which they are called. ``options`` holds the ``GuardOptions`` of each guard.
 
-    ``early``, ``when_recorded`` and ``while_held`` each list the guards that set the option of the same name.
-    ``temporary`` has the names of the guards that set the ``temporary`` option.
+    Some subsets are precomputed from those options. ``early`` guards are called before targets are selected,
+    ``when_recorded`` guards when a fault is written to the ledger, and ``while_held`` guards while it is active.
+    ``temporary`` names the guards whose denials expire on their own.
     """
 
     def __init__(self, guards: Sequence[Guard] = ()) -> None:
@@ -39,7 +40,7 @@ class Guards(Sequence[Guard]):
         self.temporary = frozenset(guard.name for guard in self._those_with("temporary"))
 
     def read_ahead(self) -> None:
-        """Let each guard start prefetching the data that it needs regardless of the target."""
+        """Let each guard start prefetching any data that does not depend on the target."""
         for options in self.options:
             if options.read_ahead:
                 options.read_ahead()
@@ -125,7 +126,10 @@ class ThirdPartyGuard:
             return self._denial(str(error) if isinstance(error, PluginError) else type(error).__name__)
 
     def looks_back_to(self, now: datetime) -> datetime:
-        """Return how far back the plug-in guard needs the fault history. If the call fails, all faults are denied."""
+        """Return the earliest time that the fault history must cover for this guard.
+
+        If the call to the plug-in fails, return ``now``. The guard then denies all faults.
+        """
         looks_back_to = self._looks_back_to
         if looks_back_to is None:
             return now

@@ -48,8 +48,8 @@ MIN_LENGTH = 6  # characters; a shorter part of a URL may be a common word, and 
 def secret_masker(*secrets: Any) -> Callable[[str], str]:
     """Return a function that replaces secrets in a text with ``***``.
 
-    ``secrets`` are strings, possibly nested in lists and mappings. Parts of a secret, such as a token in a URL, are
-    also masked on their own.
+    ``secrets`` are strings, possibly nested in lists and mappings. A part of a secret, such as the token in a URL, is
+    masked even if it appears without the rest.
     """
     parts = {part for secret in secrets for text in _strings(secret) for part in _parts(text)}
     if not parts:

@@ -28,9 +28,10 @@ ABOUT = "simian-army/about"
 """The annotation that explains an active fault to the object's owners: what it is, when it ends and how to stop it."""
 
 CREATED_FOR = "simian-army/created-for"
-"""The annotation that links a pod, such as a proxy pod, to the fault for which a controller created it.
+"""The annotation that links a helper pod, such as a proxy pod, to the fault that it was created for.
 
-Its value is a copy of the fault mark, but the pod itself is not treated as a marked object.
+Its value is a copy of the fault's mark (the signed record used to revert it). Unlike ``ANNOTATION``, it does not mean
+that the pod itself has a fault to revert.
 """
 
 RETAINED = "retained"
@@ -111,7 +112,10 @@ def has_mark_label(obj: Json) -> bool:
 
 
 def marked_evidence(state: str, *, is_changed: bool, is_marked: bool) -> Evidence:
-    """Return the evidence for an active fault. The fault is in effect if its target is changed and still marked."""
+    """Report whether a fault is still in effect: its target must be both changed and marked.
+
+    ``state`` describes the target's current state, and is used in the result's message.
+    """
     detail = f"{state}, {'marked' if is_marked else 'not marked'}"
     code = Code.LOST_MARK if is_changed and not is_marked else Code.OTHER  # the change itself is still in place
     return Evidence(is_changed and is_marked, detail, code=code, brief=state if is_marked else "")
@@ -144,7 +148,7 @@ def _metadata_part(obj: Json, name: str) -> dict[str, Any]:
 # target, and the mark's undo data lists the target and the other objects.
 
 SIGNED_FOR = "struck"
-"""The key in the undo data that holds the target."""
+"""The key under which a mark's undo data stores the fault's target, whose id is part of the mark's signature."""
 
 MARKED_OBJECTS = "bearers"
 """The key in the undo data that lists the objects, other than the target, that carry the fault mark.
@@ -154,7 +158,10 @@ Existing objects are listed by uid. Objects that the fault creates are listed as
 
 
 def undo_of_marked_objects(target: Target, *objects: str) -> dict[str, Any]:
-    """Return the undo data that identifies a fault's target and the other objects that carry the same mark."""
+    """Return the undo data for a fault that puts its mark on objects other than its target.
+
+    The data lists the target and those ``objects``, so that a mark found on any of them can be traced to the target.
+    """
     names = {"platform": target.platform, "kind": target.kind, "id": target.id, "name": target.name}
     return {SIGNED_FOR: {**names, "scope": target.scope, "group": target.group}, MARKED_OBJECTS: list(objects)}
 
@@ -166,10 +173,11 @@ def created_object_name(fault: Fault) -> str:
 
 
 def signed_target_id(mark: Mark, uid: str, place: str) -> str:
-    """Given a mark that was found on an object, return the target id that its signature must cover.
+    """Return the target id to use when verifying the signature of a mark that was found on an object.
 
-    This is normally the object's own ``uid``. If the mark's undo data lists the object, by ``uid`` or by ``place``, the
-    id of the fault's target is returned instead.
+    Usually the object is the fault's target, so this is the object's own ``uid``. A fault can also mark other objects,
+    which its undo data lists by ``uid`` or by ``place`` (``kind/namespace/name``). For those, return the target id that
+    is stored in the mark.
     """
     target, objects = mark.undo.get(SIGNED_FOR), mark.undo.get(MARKED_OBJECTS)
     if isinstance(target, Mapping) and isinstance(objects, list) and (uid in objects or place in objects):
@@ -178,10 +186,10 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
 
 
 def is_created_for(mark: Mark, place: str) -> bool:
-    """Return True if the object at ``place`` is named after an object that this mark's fault created.
+    """Return True if an object's name shows that it belongs to something that this mark's fault created.
 
-    Its name must be the created object's name plus a suffix, and both must be in the same namespace. ``place`` has the
-    form ``pod/shop/NAME-x7f2k``.
+    ``place`` identifies the object as ``kind/namespace/name``. For example, ``pod/shop/proxy-x7f2k`` matches if the
+    fault created an object named ``proxy`` in the ``shop`` namespace.
     """
     objects = mark.undo.get(MARKED_OBJECTS)
     _, scope, name = place.split("/")

@@ -20,8 +20,8 @@ class Pace(PublicValue):
     - ``mean``: the average number of days between two faults. A value below 1 means more than one fault a day.
     - ``least``: the minimum number of days between two faults.
     - ``working``: count only working days, and inject no faults on other days.
-    - ``steady``: maintain the mean even if the monkey does not run every day. Otherwise, the faults that fall on days
-      without a run are skipped.
+    - ``steady``: maintain the mean even if the monkey does not run every day. If False, a fault that is due on a day
+      when the monkey does not run is skipped.
     """
 
     mean: float
@@ -74,9 +74,9 @@ NOTHING: Json = {}
 
 
 class Level(PublicValue):
-    """An object whose labels can opt a target in or out: an owner, such as a Deployment, or the namespace.
+    """One of a target's parents, such as its Deployment or namespace, whose labels can opt it in to or out of faults.
 
-    ``labels`` is None if the object exists but cannot be read, which guards treat as a refusal.
+    ``labels`` is None if the object exists but cannot be read. Guards then deny the fault.
     """
 
     kind: str
@@ -92,8 +92,8 @@ class Target(RenamedValue):
     - ``group``: the top-level owner as ``scope/Kind/name``; empty if the target has no owner.
     - ``created``: the creation time as a timezone-aware UTC datetime; None if the platform does not report it.
     - ``levels``: its owners and its namespace, nearest first.
-    - ``facts``: the data that the monkey requests in its ``Needs``, plus what the platform adds when it reads the full
-      target.
+    - ``facts``: extra data about the target, such as a pod's phase. A monkey lists the entries that it requires in its
+      ``Needs``, and the platform adds more when it reads the full object.
     - ``replaced``: True if a workload controller or an Auto Scaling Group replaces the target when it is destroyed.
     """
 
@@ -121,7 +121,7 @@ class Selector(RenamedValue):
     - ``labels``: a Kubernetes label query; on AWS it applies to tags.
     - ``fields``: field selectors, which the server evaluates.
     - ``names``: patterns like those in ``scopes``; empty means all.
-    - ``facts``: the facts to add to ``Target.facts`` beyond the metadata.
+    - ``facts``: the names of the extra data to fetch for each target and store in ``Target.facts``.
     - ``placement``: patterns for a target's ``node`` and ``zone``.
     """
 
@@ -139,10 +139,12 @@ class Fault:
     """A fault on one target, with all the data that another process needs to undo it.
 
     - ``kind``: the name of the fault kind. ``params``: its parameters.
-    - ``undo``: the state to restore; None until prepared. A momentary fault may store the prior state here.
+    - ``undo``: the state to restore; None until prepared. A fault that is never reverted may still record the prior
+      state here.
     - ``hold``: the fault's duration; 0 for momentary faults, such as an eviction.
-    - ``slot``: a run injects at most one fault per slot. Empty means the target's id.
-    - ``others``: the blast radius as the guards saw it, that is, everything else the fault affects. Not recorded.
+    - ``slot``: a deduplication key. A run injects at most one fault with each key. If empty, the target's id is used.
+    - ``others``: the blast radius as the guards saw it, that is, everything else the fault affects. It is not stored in
+      the ledger.
     - ``groups``: the groups in the blast radius that are expected to recover. Unlike ``others``, these are recorded.
     - ``instead``: fallbacks. If this fault does not apply to the target, the first applicable fallback is injected.
     - ``origin``: the cluster in which the fault was injected; None if not recorded (see core/origin.py).
@@ -163,8 +165,9 @@ class Fault:
 class Finding(PublicValue):
     """A read-only monkey's report about a target. ``severity`` is ``info``, ``warning`` or ``error``.
 
-    - ``state``: ``fix`` if something is wrong; ``prove`` if only a fault can show that the target is resilient;
-      ``proved`` if the run ``proof`` has shown this; ``exempt`` if the owner has accepted the finding, with a reason.
+    - ``state``: ``fix`` (something is wrong), ``prove`` (the target still has to be tested with a fault), ``proved``
+      (it passed that test, and ``proof`` is the run's id) or ``exempt`` (the owner has accepted the finding and given a
+      reason).
     - ``remedy``: a ready-to-paste command that applies the advice in ``detail``; empty if there is none.
     - ``parts``: the relevant fields of the object, such as ``spec.replicas``; empty means the whole object.
     """
@@ -191,7 +194,7 @@ class Finding(PublicValue):
 
 
 class Fix(PublicValue):
-    """The change that would turn a guard's denial into an approval.
+    """A suggested change that would make a guard allow a fault that it denied.
 
     ``change`` is one of:
 
@@ -199,7 +202,7 @@ class Fix(PublicValue):
       remove it if ``value`` is None. A place without a name is the target itself. An empty ``place`` is the owner of
       the target's group, or the target if it has no group.
     - ``setting``: change the configuration key ``key``, to ``value`` if that is known.
-    - ``wait``: wait, until ``until`` if that is known.
+    - ``wait``: try again later. ``until`` is when the wait ends, if known.
     - ``command``: run the command ``value``.
     - ``other``: the change that ``text`` describes.
 
@@ -216,14 +219,14 @@ class Fix(PublicValue):
 
 
 class Verdict(PublicValue):
-    """A guard's decision.
+    """A guard's decision to allow or deny a fault.
 
     On a denial, ``final`` means that no other target would be allowed in this run either, and ``fix`` is the change
     that would allow the fault, or None if the guard does not know.
 
-    ``code`` distinguishes a built-in guard's denials, and ``scope`` is the halted namespace if a halt caused the
-    denial. Plug-ins omit both. ``key`` is the configuration key behind a denial, if it is more specific than the
-    guard's own key.
+    Only built-in guards set ``code``, the machine-readable reason for a denial, and ``scope``, the namespace whose halt
+    caused it. ``key`` names the exact setting that caused a denial, where the guard's usual configuration key would be
+    too general.
     """
 
     guard: str
@@ -237,10 +240,11 @@ class Verdict(PublicValue):
 
 
 class Halt(PublicValue):
-    """A halt of the whole fleet, or of one ``scope``, with who set it, when and why.
+    """An emergency stop for faults in the whole fleet or in one ``scope``. It records who set it, when and why.
 
-    ``source`` is where the halt was set, and ``ends`` explains how to lift it. ``doubt`` means that a source is
-    unreadable, so a halt cannot be ruled out. ``reason`` then names the source and the error, and no fault is injected.
+    ``source`` is where the halt was set, such as the ledger or a ConfigMap, and ``ends`` explains how to lift it. To be
+    safe, an unreadable source also counts as a halt. In that case ``doubt`` is True, and ``reason`` names the source
+    and the error.
     """
 
     author: str
@@ -285,8 +289,8 @@ class Health(PublicValue):
     - ``first``: the first member's ordinal, where members are numbered as in a StatefulSet.
     - ``images``, ``revision``: the images and revision that new members run, as in ``Subject``; None if unknown.
     - ``is_gone``: the group has been deleted.
-    - ``is_uncounted``: the group should return to its desired size, but that size is unknown, so a recovery cannot be
-      confirmed.
+    - ``is_uncounted``: the group is expected to recover, but this cannot be confirmed because its desired size is
+      unknown.
     """
 
     whole: bool | None
@@ -312,7 +316,10 @@ GRANTED = "granted"
 """The key in ``Evidence.facts`` that flags a passed permission check. `simian check` prints only a count of these."""
 
 ASKED = "asked"
-"""The key in ``Evidence.facts`` that flags a question from `simian check` about a valid but suspicious setting."""
+"""The key in ``Evidence.facts`` that flags a `simian check` result as a question for the user.
+
+Questions point out settings that are valid but may be unintended.
+"""
 
 
 NOTE = "note"
@@ -371,9 +378,10 @@ class Mark(PublicValue):
 
 
 class Needs(PublicValue):
-    """A monkey's requirements: the ``faults`` that it may propose or, if it is read-only, the target ``kinds``.
+    """A monkey's declaration of the faults and data that it uses.
 
-    ``facts`` lists the data that it needs about each target beyond the metadata.
+    ``faults`` lists the fault kinds that the monkey may propose. A read-only monkey instead lists the target kinds that
+    it inspects in ``kinds``. ``facts`` names the extra data that the monkey needs in ``Target.facts``.
     """
 
     faults: tuple[str, ...] = ()

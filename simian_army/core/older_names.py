@@ -49,7 +49,7 @@ JSON: Names = {
 """Renamed fields in ``--json`` output, notifications and logs. Both names are written, so that scripts keep working."""
 
 EVENT_JSON: Names = {"entry": "monkey", "phase": "event"}
-"""The stored names of an event's fields, mapped to the current names that ``--json`` adds."""
+"""Maps the event field names that the ledger stores to their current names. ``--json`` output includes both."""
 
 STATES: Names = {"hit": "injected"}
 """The renamed results of a game day step."""
@@ -147,7 +147,10 @@ ATTRIBUTES: Mapping[str, Names] = {
 
 
 def with_older_names(port: str) -> Callable[[T], T]:
-    """Return a class decorator that adds the older method names of the protocol ``port``, which plug-ins may call."""
+    """Return a class decorator that adds aliases for renamed methods, so that older plug-ins keep working.
+
+    ``port`` is the name of the protocol whose methods were renamed.
+    """
 
     def add(platform: T) -> T:
         for older, today in ATTRIBUTES[port].items():
@@ -165,7 +168,8 @@ def with_older_fields(data: Mapping[str, Any]) -> dict[str, Any]:
 def with_todays_fields(stored: Mapping[str, Any], names: Names) -> dict[str, Any]:
     """Return a copy of ``stored`` in which each field with an older name also appears under its current name.
 
-    ``names`` maps older names to current ones. Nested fields are renamed only inside the added values.
+    ``names`` maps older names to current ones. The original fields are left untouched. In the added copies, nested
+    fields are renamed too.
     """
     renamed = {key: name for key, name in names.items() if key in stored and name not in stored}
     return {**stored, **{name: _renamed(stored[key], names) for key, name in renamed.items()}}

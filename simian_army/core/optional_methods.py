@@ -13,7 +13,10 @@ from simian_army.core.model import Health, Needs, Pace, Selector, Target
 
 @runtime_checkable
 class PacesGroups(Protocol):
-    """A monkey whose targets set their own fault frequency. Faults are then selected separately in each group."""
+    """A monkey that lets each group of targets configure how often it gets a fault.
+
+    Such a monkey's faults are selected separately for each group.
+    """
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
         """Return the group's fault frequency, a string explaining why it gets no faults, or None if not configured."""
@@ -24,7 +27,7 @@ class PacesGroups(Protocol):
 class HasDefaultFaults(Protocol):
     """A monkey class whose ``fault`` parameter has a different default on each platform.
 
-    All of its other parameters except ``mode`` are passed to the fault.
+    The monkey handles ``fault`` and ``mode`` itself, and passes all other parameters on to the fault.
     """
 
     default_faults: Mapping[str, str]
@@ -41,13 +44,13 @@ class NeedsByPlatform(Protocol):
 
 @runtime_checkable
 class HasOptionalKinds(Protocol):
-    """A read-only monkey that can inspect extra target kinds.
-
-    Which ones it inspects depends on the kinds that the fleet's faults affect.
-    """
+    """A read-only monkey that inspects additional kinds of target, depending on what the fleet's faults affect."""
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-        """Return the additional target kinds to inspect. If one kind cannot be read, the others are still checked."""
+        """Return the additional target kinds to inspect. ``affected`` lists the kinds that the fleet's faults affect.
+
+        The returned kinds are optional: one that cannot be read is skipped, and the rest are still inspected.
+        """
         ...
 
 
@@ -66,10 +69,13 @@ class Surveys(Protocol):
 
 @runtime_checkable
 class ReadsForCheck(Protocol):
-    """A platform that can batch the reads needed to check one target."""
+    """A platform that can prefetch and cache the objects that the guards need in order to check a target."""
 
     def for_check(self, target: Target) -> Self:
-        """Return a view of the platform for one check of this target. The view may cache the objects that it reads."""
+        """Return a view of the platform to use while the guards check this target.
+
+        The view may cache the objects that it reads, so do not reuse it for a later check.
+        """
         ...
 
 
@@ -108,7 +114,10 @@ def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
 
 
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-    """Return the extra target kinds that a monkey reads on a platform, given the kinds that faults affect."""
+    """Return the additional target kinds that a monkey inspects, or ``()`` if it has no ``optional_kinds`` method.
+
+    ``affected`` lists the kinds that the fleet's faults affect.
+    """
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 
 

@@ -40,7 +40,10 @@ class ClusterPlatform(Protocol):
 def confirm_reverts(
     platform: object, faults: Sequence[Fault], results: Sequence[Evidence], *, by_address: bool = False
 ) -> list[Evidence]:
-    """Return the results of these reverts, turning each success into a failure if it came from the wrong cluster.
+    """Check that each successful revert ran against the cluster in which its fault was injected.
+
+    In any other cluster, a revert finds nothing to undo and appears to succeed. Return ``results`` with those false
+    successes replaced by failures.
 
     With ``by_address``, a matching server address and CA are enough to identify the cluster. The watchdog needs this
     because its Role cannot read the cluster's uid.
@@ -116,7 +119,7 @@ def cluster_of(identity: Identity | None) -> str:
 
 
 def failed_revert(error: Exception) -> Evidence:
-    """Return the result of a revert that raised this error."""
+    """Convert an exception that was raised during a revert to an ``Evidence`` that reports the failure."""
     if isinstance(error, WrongPlace):
         return Evidence(holds=False, detail=str(error), code=Code.WRONG_PLACE)
     return Evidence(holds=False, detail=f"{type(error).__name__}: {error}")

@@ -11,7 +11,7 @@ _WILDCARDS = frozenset("*?[")
 
 
 class Scopes(Value):
-    """A filter for scopes, such as namespaces. A scope must be allowed by every one of the pattern lists.
+    """A filter for scopes, such as namespaces. It holds several lists of patterns, and all must allow a scope.
 
     A list allows a name that matches one of its patterns and none of its exclusions, which begin with ``!``. A list
     with only exclusions allows every other name.
@@ -24,7 +24,10 @@ class Scopes(Value):
         return all(matches_patterns(name, patterns) for patterns in self.lists if patterns)
 
     def exact(self) -> tuple[str, ...] | None:
-        """Return the allowed scope names, sorted, or None if they cannot be determined from the patterns alone."""
+        """Return the names of all allowed scopes, sorted, if the patterns spell them out.
+
+        Return None if the set is open-ended, for example if the only pattern is ``shop-*``.
+        """
         for number, patterns in enumerate(self.lists):
             included = _included(patterns)
             if included and _WILDCARDS.isdisjoint("".join(included)):

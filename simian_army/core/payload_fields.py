@@ -204,9 +204,10 @@ def values(key: str, kind: Any, default: T) -> T:
 
 
 def coded(key: str, subject: str = "", *, optional: bool = False) -> Reason:
-    """Declare a field that holds a reason's text and its code.
+    """Declare a field that holds a ``Reason``: a message and its machine-readable code.
 
-    Rows from earlier releases have no code. ``subject`` selects the patterns that ``derive_reason`` uses to infer one.
+    Earlier releases stored only the message, so for their rows the code is inferred from the text. ``subject`` selects
+    the set of patterns to match the text against (see ``derive_reason``).
     """
     field = _Field(lambda payload: read_reason(payload.data, key, subject))
     field.write = lambda reason: reason_json(key, reason) if reason or not optional else NO_KEYS

@@ -54,12 +54,12 @@ class TargetRow(Payload):
 
 
 class EventData(Payload):
-    """The base of all payloads.
+    """Base class for event payloads.
 
     - ``request``: the ledger sequence number of the REQUESTED event that this event responds to.
     - ``is_late``: the event was written late, because the ledger was unavailable.
-    - ``tested``, ``location``: the workloads of a fault or a rollout, and where they run. Events written by early
-      releases have neither field.
+    - ``tested``, ``location``: the workloads involved in a fault or a rollout, and the cluster, account or server where
+      they run. Events written by early releases have neither field.
     """
 
     target: TargetRow = part("target", TargetRow, optional=True)
@@ -108,7 +108,10 @@ _LOGGED = (
 # Runs
 
 SEE_REASON = "see the reason"
-"""A placeholder that is stored when a denial has no known fix. Code compares against it, so do not reword it."""
+"""The text that is stored in place of a suggested fix when a denial has no known fix.
+
+Do not reword it: stored values are compared with this exact string.
+"""
 
 
 class VerdictRow(Payload):
@@ -121,7 +124,10 @@ class VerdictRow(Payload):
 
 
 class IneligibleRow(Payload):
-    """The number of targets that were ineligible for one reason. A row without a guard totals the remaining reasons."""
+    """A count of the targets that were ineligible for a fault for the same reason.
+
+    If ``guard`` is empty, the row is a total for all the reasons that are not listed separately.
+    """
 
     guard: str = text("guard")
     reason: str = text("reason")
@@ -192,9 +198,10 @@ class RunData(SelectionData):
 
 
 class SummaryData(SelectionData):
-    """The payload of a DENIED or CLOSED event without a target, which summarises a run.
+    """A run's summary, stored as the payload of a DENIED or CLOSED event that has no target.
 
-    The summary explains why the run injected fewer faults than it selected, or gives the result of a request.
+    The summary explains why the run injected fewer faults than it selected, or reports the result of a run that a user
+    requested.
 
     ``taken`` is how many faults were allowed, and ``denied_by`` counts the denials by guard.
     """
@@ -208,7 +215,11 @@ class SummaryData(SelectionData):
 
     @property
     def is_summary(self) -> bool:
-        """True if the event summarises a run. Other DENIED and CLOSED events describe a single fault or a revert."""
+        """True if this payload really is a run summary.
+
+        Summaries are stored in DENIED and CLOSED events, but those event types are also used for single faults and
+        reverts.
+        """
         return "taken" in self.data
 
     def denials(self) -> Iterator[tuple[DeniedRow, VerdictRow]]:
@@ -217,7 +228,9 @@ class SummaryData(SelectionData):
 
 
 class SkipData(EventData):
-    """The payload of a SKIPPED event without a target: a run was skipped, or a request or a game day was refused.
+    """The payload of a SKIPPED event that has no target.
+
+    Such an event records that a run was skipped, or that a request or a game day was refused.
 
     ``at`` is when the run was due. ``exit_code`` is the exit code for the command that sent the request, and
     ``refusal`` is the part of the reason that tenants may see.
@@ -252,7 +265,11 @@ class AnnouncedWorkloadRow(Payload):
 
 
 class AnnouncementData(EventData):
-    """The payload of an ANNOUNCED event; see ``Announcement``. ``when`` is ``at`` in the fleet's time zone."""
+    """The payload of an ANNOUNCED event, which records that workload owners were warned of an upcoming run.
+
+    ``at`` is the time of the run, and ``when`` is the same time formatted in the fleet's time zone. See
+    ``Announcement`` for details.
+    """
 
     for_run: str = text("for_run")
     at: datetime = time("at")
@@ -268,9 +285,10 @@ class AnnouncementData(EventData):
 
 
 class CheckedData(EventData):
-    """A fault with the guards' verdicts.
+    """A payload that records a proposed fault and each guard's verdict on it.
 
-    This is also the payload of two events that have a target: DENIED, and SKIPPED in a dry run.
+    Besides serving as a base class, it is used directly for a fault that was denied (a DENIED event) or that was not
+    injected because of a dry run (a SKIPPED event).
     """
 
     fault: str = text("kind")
@@ -469,7 +487,10 @@ class ReleaseRow(Payload):
 
 
 class CaseRow(Payload):
-    """A rollout that broke the steady state. Hooks and notifications receive the same object."""
+    """The details of a rollout that failed its steady-state checks, including the old and new revisions.
+
+    The same JSON object is sent to hooks and included in notifications.
+    """
 
     id: str = text("id")
     fleet: str = text("fleet")
@@ -484,8 +505,9 @@ class OutcomeData(EventData):
     """The payload of a JUDGED event, which records a fault's outcome.
 
     - ``recovered``: the seconds that the group took to recover; None if unknown. ``limit``: the seconds allowed.
-    - ``group_seconds``: ``recovered`` for each group in the blast radius. ``unrecovered``: those that missed the limit.
-    - ``result``: the result (simian_army/results), if it does not follow from the outcome.
+    - ``group_seconds``: the recovery time of each group in the blast radius. ``unrecovered``: the groups that missed
+      the limit.
+    - ``result``: the result to report (see simian_army/results). Set only if it cannot be derived from ``outcome``.
     - ``cluster_uid``: the Kubernetes cluster in which the fault was injected.
     - ``case``, ``response``: for a failed rollout, its details and the action taken.
     - ``pods``: what happened to the pods; None if they were not watched.
@@ -516,7 +538,7 @@ The queries group rows by ``OUTCOME_KEYS``. ``REACHED_KEY`` is the key under whi
 
 
 class ResilienceData(EventData):
-    """The payload of a TESTED event, and of the other events of a resilience test.
+    """The payload of the events that a resilience test writes, such as the TESTED event with its results.
 
     In an INTENDED event, or the SKIPPED event of a dry run, ``report`` lists the planned tests. In an OBSERVED event it
     has the results so far, and ``detail`` is what happens next.
@@ -548,7 +570,9 @@ class AnalysisData(EventData):
 
 
 class SteadyStateData(EventData):
-    """The payload of MEASURED and CONCLUDED events, whose other keys come from ``Measurement`` and ``Conclusion``.
+    """The payload of MEASURED and CONCLUDED events, which record the results of steady-state checks.
+
+    It holds the fields of a ``Measurement`` or a ``Conclusion``, plus the following:
 
     - ``step``: the number of a game day's step; 0 for the whole game day.
     - ``subject``: what was tested, if it was not a fault.
@@ -580,10 +604,10 @@ class AwaitedRow(Payload):
 
 
 class FindingData(EventData):
-    """The payload of a FOUND event; see ``Finding``. ``state`` is set only for findings that a monkey reports.
+    """The payload of a FOUND event, which records a ``Finding``. ``state`` is set only if a monkey reported it.
 
-    Some rules add a field: ``awaited`` is the run that will follow a rollout, ``case`` describes a rollback, and
-    ``cause`` is the number of a cause whose remedy has been completed.
+    Three fields are specific to certain rules. ``awaited`` is the run that a rollout has triggered. ``case`` describes
+    a rollback. ``cause`` is the number of a cause in a failed run's analysis, and records that its remedy is complete.
     """
 
     rule: str = text("rule")
@@ -614,7 +638,7 @@ class ChangeData(EventData):
 class RequestData(EventData):
     """The payload of a REQUESTED event, which records a request from a CLI command to the agent.
 
-    ``verb`` is ``once``, ``test``, ``revert`` or ``force``.
+    ``verb`` is the requested action: ``once``, ``test``, ``revert`` or ``force``.
 
     - ``run``: the run to revert or close; empty for all. ``only``, ``fault``: the target and the fault of a new run.
     - ``by_game_day``: a game day sent this revert request, and ``reason`` explains who or what ended the run.
@@ -672,7 +696,9 @@ class HaltData(EventData):
 
 
 class ConfigData(EventData):
-    """The payload of a CONFIGURED event: the digests of the current ``settings``, or why a new file was ``refused``.
+    """The payload of a CONFIGURED event, which records that a configuration was loaded or rejected.
+
+    ``settings`` holds the digests of the settings in use. If a new file was rejected, ``refused`` is the reason.
 
     ``by_command`` is true if the event was written by a CLI command that injects faults itself, not by an agent.
     """
@@ -685,9 +711,10 @@ class ConfigData(EventData):
 
 
 class ComparisonData(EventData):
-    """The payload of a COMPARED event, which belongs to the canary comparison ``name``.
+    """The payload of a COMPARED event, which adds to the history of a canary comparison.
 
-    It holds either an ``entry`` for the comparison's history, or the release that was marked ``good``.
+    ``name`` identifies the comparison. Either ``entry`` holds the result of comparing two releases, or ``good`` names a
+    release that was marked as good.
     """
 
     name: str = text("comparison")
@@ -697,9 +724,10 @@ class ComparisonData(EventData):
 
     @staticmethod
     def pattern(quoted_name: str, *, is_good: bool) -> str:
-        """Return a SQL LIKE pattern for a comparison's ``good`` or ``entry`` rows.
+        """Return a SQL LIKE pattern that finds the ledger rows of the named canary comparison.
 
-        The pattern assumes that the keys of the stored JSON are sorted.
+        If ``is_good`` is True, it matches the rows that mark a release as good. Otherwise, it matches the rows that
+        hold comparison results. The pattern assumes that the keys of the stored JSON are sorted.
         """
         return f'"comparison":{quoted_name},%"{"good" if is_good else "entry"}":'
 
@@ -743,7 +771,10 @@ class DayStartData(GameDayData):
 
 
 class StepStartData(GameDayData):
-    """The payload for the start of a game day step. ``run`` is empty if an agent executes the step."""
+    """The payload for the start of a game day step.
+
+    ``run`` is the id of the step's run. It is empty if the step is sent to an agent to execute.
+    """
 
     run: str = text("firing")
 

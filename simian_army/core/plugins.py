@@ -31,7 +31,7 @@ OURS = "simian-army"
 """The name of our own distribution."""
 
 CONFORMITY = "conformity"
-"""The monkey whose rules are also used by `simian conform` and the `conformity` guard."""
+"""The name of the conformity monkey. `simian conform` and the `conformity` guard also use its rules."""
 
 _WITHOUT_QUOTES = str.maketrans("", "", "'\"")
 _PARAMETER = re.compile(r"^    (\w+): (.*?)(?=^    \w+: |\Z)", re.MULTILINE | re.DOTALL)
@@ -40,7 +40,7 @@ IMPORT = 15.0  # seconds allowed for importing a third-party plug-in: large libr
 
 UNKNOWN_END = f"unknown; assume that {STAYS}"
 NOTHING_TO_REVERT = "instantaneous: nothing to revert"
-"""The default descriptions of what happens to a fault if the agent and the watchdog are gone (``without_agent``).
+"""Default texts for ``without_agent``, which explains what happens to a fault if both the agent and watchdog die.
 
 ``UNKNOWN_END`` is used for reversible faults, and ``NOTHING_TO_REVERT`` for all others.
 """
@@ -132,7 +132,10 @@ class Plugin(Value):
         }
 
     def passed_on(self, fault: str = "") -> Params:
-        """Return the parameters that a monkey with ``**params`` forwards to ``fault`` or to its default faults."""
+        """Return the fault parameters that this monkey accepts through ``**params``.
+
+        These are the parameters declared by the fault kind named ``fault`` and by the monkey's default fault kinds.
+        """
         assert self.make is not None  # noqa: S101 - callers have checked it
         kinds = [parameter.kind for parameter in inspect.signature(self.make).parameters.values()]
         if not isinstance(self.make, HasDefaultFaults) or inspect.Parameter.VAR_KEYWORD not in kinds:
@@ -179,7 +182,7 @@ def all_installed() -> Mapping[str, Mapping[str, Plugin]]:
 def entry_points() -> Sequence[EntryPoint]:
     """Return the entry points of the packages that provide plug-ins.
 
-    ``importlib.metadata.entry_points`` parses the entry points of every installed package, which takes twice as long.
+    This is twice as fast as ``importlib.metadata.entry_points``, which parses those of every installed package.
     """
     packages = [
         package for package in distributions() if "[simian_army." in (package.read_text("entry_points.txt") or "")

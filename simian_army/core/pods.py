@@ -85,8 +85,9 @@ class Excuse(StrEnum):
 class PodEvent(Value, omit_defaults=True):
     """One change to a pod. ``pod`` is its ``namespace/name``, and ``group`` is its workload.
 
-    A crash event represents ``count`` restarts of the pod, and describes the first. ``exit_code`` is None if the exit
-    was not observed. ``seconds`` is how long an evicted pod took to terminate.
+    Repeated crashes are merged into one event: ``count`` is the number of restarts, and the details are those of the
+    first crash. ``exit_code`` is None if the exit was not observed. ``seconds`` is how long an evicted pod took to
+    terminate.
     """
 
     at: datetime
@@ -136,7 +137,10 @@ class PodListener(Protocol):
 
 
 class Callers(Value):
-    """The workloads that refer to a Service. ``gaps`` describes what could not be read during the search."""
+    """The workloads that are assumed to call a Service because they refer to it.
+
+    ``gaps`` describes anything that could not be read, in which case some callers may be missing.
+    """
 
     groups: frozenset[str] = frozenset()
     gaps: tuple[str, ...] = ()
@@ -153,5 +157,5 @@ class PodSource(Protocol):
 
 
 def pod_group(pod: Target) -> str:
-    """Return a pod's workload. A pod without a workload forms its own group."""
+    """Return the name of a pod's workload, such as ``shop/Deployment/web``, or ``shop/Pod/NAME`` for a bare pod."""
     return pod.group or f"{pod.scope}/Pod/{pod.name}"

@@ -36,7 +36,10 @@ ENABLE_GROUP_SHIFT = (
     "autoscaling update-auto-scaling-group --region {} --auto-scaling-group-name {} "
     "--availability-zone-impairment-policy ZonalShiftEnabled=true,ImpairedZoneHealthCheckBehavior=ReplaceUnhealthy"
 )
-"""The ``aws`` command that enables zonal shift on an Auto Scaling Group. Unhealthy instances are still replaced."""
+"""The template for the ``aws`` command that enables zonal shift on an Auto Scaling Group.
+
+It sets a policy under which the group continues to replace unhealthy instances during a shift.
+"""
 
 
 CommandValue: TypeAlias = str | Sequence[str]
@@ -67,7 +70,10 @@ _thread_destination: ContextVar[Destination | None] = ContextVar("destination", 
 
 
 def set_destination(destination: Destination) -> None:
-    """Set the destination of printed commands for this process or, inside `thread_destination`, for this thread."""
+    """Set the configuration file, kubeconfig context and AWS profile that printed commands refer to.
+
+    This applies to the whole process. Inside a ``thread_destination`` block, it applies only to the current thread.
+    """
     global _destination  # noqa: PLW0603 - messages are written in every package, and all need it
     if _thread_destination.get():
         _thread_destination.set(destination)
@@ -76,13 +82,16 @@ def set_destination(destination: Destination) -> None:
 
 
 def current_destination() -> Destination:
-    """Return the destination for commands printed by this thread."""
+    """Return the configuration file, kubeconfig context and AWS profile to use in commands that this thread prints."""
     return _thread_destination.get() or _destination
 
 
 @contextmanager
 def thread_destination(destination: Destination) -> Iterator[None]:
-    """Set the destination for this thread only, since other threads may be working on other fleets."""
+    """Temporarily set the configuration file, kubeconfig context and AWS profile that printed commands refer to.
+
+    Only the current thread is affected, since other threads may be working on other fleets.
+    """
     token = _thread_destination.set(destination)
     try:
         yield
@@ -154,10 +163,10 @@ def kubectl(template: str, *values: CommandValue) -> str:
 
 
 def without_context(command: str) -> str:
-    """Remove ``--context`` from a kubectl command that will be published inside its own cluster.
+    """Remove ``--context`` from a kubectl command that will be shown in an annotation, an Event or a status.
 
-    Readers may have a different name for the context. Commands for the embedded demo cluster keep the option, so that
-    they fail instead of running against a real cluster.
+    The user who reads it there may have a different context name for the cluster. Commands for the embedded demo
+    cluster keep the option, so that they fail instead of running against a real cluster.
     """
     context = current_destination().context
     return command if context == EMBEDDED else command.replace(f"--context {quote(context)} ", "", 1)

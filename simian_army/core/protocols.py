@@ -114,9 +114,9 @@ class FaultKind(Protocol):
     then reverted; any other fault, such as an eviction, is called momentary. ``replaces`` means that a controller
     replaces what the fault destroys.
 
-    ``params`` and ``undo`` map each field to a one-line description. In ``params`` the value may instead be a ``Param``
-    with a type and limits. ``restores`` lists the fields that are compared after a revert. See `fault_options.py` for
-    the optional attributes.
+    ``params`` documents the fault's parameters, and ``undo`` the fields of its undo data. Both map names to one-line
+    descriptions. In ``params`` the value may instead be a ``Param`` with a type and limits. ``restores`` lists the
+    fields that must have their original values after a revert. See `fault_options.py` for the optional attributes.
     """
 
     @property
@@ -170,7 +170,7 @@ class FaultKind(Protocol):
         ...
 
     def observe(self, fault: Fault) -> Evidence:
-        """Return evidence of whether the fault's effect is present."""
+        """Check whether the fault is currently in effect. If it is, the result's ``holds`` is True."""
         ...
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
@@ -202,7 +202,10 @@ class Platform(Protocol):
         ...
 
     def health(self, target: Target, *, floors: bool = False) -> Health:
-        """Return the health of the target's group. With ``floors``, include its minimum size limits."""
+        """Return the health of the target's group.
+
+        If ``floors`` is True, include the lower limits on the group's size, such as PodDisruptionBudgets.
+        """
         ...
 
     def identity(self, target: Target) -> Identity:
@@ -216,9 +219,9 @@ class Platform(Protocol):
     def marked(self, scopes: Collection[str] = ()) -> Iterable[tuple[Target, Mark | None]]:
         """Yield every target that is labelled as having an active fault, in the configured scopes and in ``scopes``.
 
-        The mark is None if it lacks a signature from this fleet that covers this exact target. In that case, the
-        target's ``mark`` fact holds the text that was found, which is empty if there is only the label. Marks of other
-        fleets are omitted.
+        Each target is paired with its mark, the signed record of the fault. The mark is None if this fleet did not sign
+        it for this exact target. ``Target.facts["mark"]`` then holds the unverified text, or an empty string if the
+        target has only the label. Marks of other fleets are omitted.
 
         Raises:
             PlatformError: some targets could not be read. The readable ones have already been yielded.
@@ -359,9 +362,9 @@ class ConfiguredMonkey(Value, dict=True):
 class Notice(PublicValue):
     """A notification of one event. The one-line ``title`` and short ``body`` are plain text that needs no escaping.
 
-    ``severity`` is ``info``, ``warning`` or ``error``. ``facts`` is the machine-readable form: fleet, phase, run,
-    monkey, target, owners, fault, at (ISO time), actor, dry_run and embedded. For a failed rollout it also has
-    ``rollout``, the payload that the immune system's hook receives.
+    ``severity`` is ``info``, ``warning`` or ``error``. ``facts`` describes the event in machine-readable form, with the
+    keys fleet, phase, run, monkey, target, owners, fault, at (ISO time), actor, dry_run and embedded. For a failed
+    rollout it also has ``rollout``, the same payload that is sent to the hook configured under ``immune``.
     """
 
     title: str

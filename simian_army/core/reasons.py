@@ -69,10 +69,11 @@ class Code(StrEnum):
 
 
 class Reason(Value):
-    """The reason for a decision or an event, as a code and a text. A reason without text is falsy, and means "none".
+    """The reason for a decision or an event, as a machine-readable ``code`` and a human-readable ``text``.
 
-    ``seen`` is the observation that the text quotes, for messages that present it differently. ``scope`` is the
-    namespace of a halt; empty if the whole fleet is halted.
+    If the text quotes an observation, ``seen`` holds just that part, so that other messages can reuse it. For a halt,
+    ``scope`` is the halted namespace, or empty if the whole fleet is halted. An instance with empty text is falsy and
+    stands for "no reason".
     """
 
     code: Code
@@ -111,9 +112,10 @@ def read_reason(data: Mapping[str, Any], key: str, subject: str = "") -> Reason:
 
 
 def derive_reason(subject: str, text: str) -> Reason:
-    """Infer the code of a reason from its text, for rows written before codes existed. Nothing else parses messages.
+    """Infer a reason's code from its text, for ledger rows that were written before codes existed.
 
-    ``subject`` is the key under which the text is stored. For game days, it is ``step``, ``wait`` or ``order``.
+    This is the only function that parses messages. ``subject`` selects the patterns to try. It is normally the key
+    under which the text is stored, but game day events use ``step``, ``wait`` or ``order``.
     """
     for code, pattern in _patterns(subject):
         if match := pattern.match(text):

@@ -25,7 +25,7 @@ SIDECAR = "simian-test"
 """The name of the test pod's sidecar container."""
 
 STEP = "simian-army/test-step"
-"""The annotation from which the sidecar reads its current step."""
+"""The annotation on a test pod that controls which step of a resilience test the pod's sidecar runs."""
 
 PYTHON_IMAGE = "python:3.13-alpine@sha256:bf12ecc0bea3f171d55145dd02c78b5eeb09f30ee2ac9cc2b4c9e4e8f5e30741"
 
@@ -112,10 +112,10 @@ class ResilienceTest(Value, omit_defaults=True):
 
 
 class ResilienceReport(Value, omit_defaults=True):
-    """The results of all resilience tests on one workload in one run.
+    """The results of one run's resilience tests on a workload.
 
-    ``workload`` is its group, such as ``shop/Deployment/web``. ``notes`` are sentences about the test pod. ``finished``
-    is the number of tests that have results. Those tests are listed first, followed by the ones that have not run.
+    ``workload`` is a name such as ``shop/Deployment/web``, and ``notes`` holds remarks about the test pod. The first
+    ``finished`` entries in ``tests`` have results; the rest have not run.
     """
 
     workload: str

@@ -31,10 +31,10 @@ class RevertFailure(Value):
         return EndData(coded_detail=self.reason, unmarked=self.unmarked)
 
     def repair(self, kind: str, namespace: str, name: str) -> tuple[str, str]:
-        """Return an instruction and the kubectl command that repairs an object; both are empty if no repair is known.
+        """Return ``(instruction, kubectl command)`` for manually repairing an object after a failed revert.
 
-        The command contains only object and label names. It includes neither the failure's reason, which tenants may
-        have partly written, nor field values, which may be secret.
+        Both are empty if no repair is known. For safety, the command contains only object and label names: the
+        failure's message may include text from tenants, and field values may be secret.
         """
         # kubectl would read a value such as "pods,secrets" as several kinds.
         if not is_kind(kind):

@@ -24,9 +24,9 @@ or a node, and applies to that object and everything under it.
 
 _DATE = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
 _NO_WORKLOADS = frozenset({"Namespace", "Node", "PodTemplate", "Service"})
-"""The kinds to skip when choosing which of a pod's owners to annotate as its workload.
+"""The owner kinds that are never treated as a pod's workload when building a ``kubectl annotate`` command.
 
-A Service that owns a pod is a Knative Service, and kubectl would resolve the name to a core Service instead.
+``Service`` is listed because a Service that owns pods is a Knative Service, which kubectl would mistake for a core one.
 """
 
 
@@ -66,7 +66,10 @@ def spare_command(target: Target, *days: date) -> str:
 
 
 def workload_of(target: Target) -> Target:
-    """Return a pod's top-level workload as a target with the pod's id. Any other target is returned unchanged."""
+    """Return a ``Target`` for a pod's top-level workload, such as its Deployment.
+
+    The result still has the pod's id. Bare pods and targets that are not pods are returned unchanged.
+    """
     if target.kind == "pod":
         kind, _, name = target.group.removeprefix(f"{target.scope}/").partition("/")
         levels = target.levels or (Level(kind, name, None),)  # a recorded fault's target has no levels
@@ -96,11 +99,10 @@ def about_fault(fleet: str, run_id: str, kind: str, deadline: datetime, command:
 
 
 def stop_command(zone: tzinfo, target: Target, hold: timedelta, deadline: datetime) -> str:
-    """Return the command that ends an active fault by excluding its target or workload from faults.
+    """Return the kubectl command that owners can run to stop an active fault, or an empty string if there is none.
 
-    The exclusion covers the days on which the fault is active.
-
-    The result is empty if no such command can be built. ``zone`` is the fleet's time zone.
+    The command annotates the target or its workload to exclude it from faults on the days when this fault starts and
+    ends. ``zone`` is the fleet's time zone.
     """
     days = {moment.astimezone(zone).date() for moment in (deadline - hold, deadline)}
     return without_context(spare_command(target, *sorted(days)))

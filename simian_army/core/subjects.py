@@ -9,7 +9,10 @@ from simian_army.core.targets import group_label
 from simian_army.core.values import Value
 
 IMAGES, REVISION = "images", "revision"
-"""The keys in ``Target.facts`` for a target's images and revision, set when it is read in full. See ``Subject``."""
+"""The keys in ``Target.facts`` for a target's images and revision (see ``Subject``).
+
+The platform sets them when it reads the complete object.
+"""
 
 
 class Subject(Value):

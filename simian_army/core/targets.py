@@ -20,7 +20,7 @@ missing key means that the location is unknown.
 """
 
 PLACES = "places"
-"""The key that holds a target's ``Places``, in its facts and in an INTENDED event's data."""
+"""The key for a target's nodes, zones and regions (``Places``) in ``Target.facts`` and in INTENDED events."""
 
 HOSTS = "hosts"
 """The key in ``Target.facts`` for the host names through which clients reach a database."""
@@ -34,24 +34,33 @@ KINDS_OF_GROUPS = {
     "DBInstance": "database",
     "ReplicationGroup": "cache",
 }
-"""Maps group kinds to target kinds. For any group kind not listed here, the target kind is its name in lower case."""
+"""Maps the kind in a group's name, such as ``AutoScalingGroup``, to the matching ``Target.kind``, such as ``asg``.
+
+Kinds that are not listed are simply lowercased, so ``Deployment`` becomes ``deployment``.
+"""
 
 FAIL_OVER = frozenset({"database", "cache"})
-"""The target kinds that fail over. Such a target represents a whole group, but a fault takes down only its writer."""
+"""The target kinds that support failover.
+
+Such a target stands for a whole database or cache, including its replicas, but a fault takes down only the primary.
+"""
 
 SWEPT = "swept"
-"""The key in ``Target.facts`` that flags a DaemonSet pod as affected by the fault, so that its owner must opt in.
+"""The key in ``Target.facts`` that flags a DaemonSet pod as affected by a fault, so that its owner must opt in.
 
-Most faults, such as a cordon or a drain, leave these pods in place. A ``NoExecute`` taint evicts them, which may stop a
-node's log shipping, storage drivers and networking. Restarting their DaemonSet replaces them, and a changed ConfigMap,
-Secret or Service affects them like any other pod.
+DaemonSet pods are normally ignored, because most faults, such as a cordon or a drain, leave them running. The
+exceptions are a ``NoExecute`` taint, a restart of the DaemonSet, and a change to a ConfigMap, Secret or Service that
+the pod uses. Evicting DaemonSet pods may stop a node's log shipping, storage drivers and networking.
 """
 
 STAYS_UP = "staysUp"
 """The key in ``Target.facts`` that is true if an object is affected by a fault but stays available."""
 
 FILE, LINE, LINES = "file", "line", "lines"
-"""The keys in ``Target.facts`` for a manifest's file, its first line, and the lines that a finding refers to."""
+"""The keys in ``Target.facts`` that locate a target in the manifest file it was read from.
+
+They hold the file's name, the line on which the manifest starts, and the line numbers that a finding refers to.
+"""
 
 STDIN = "-"
 """The file name that means standard input."""
@@ -75,7 +84,7 @@ class FileLines(Value):
 
 
 def file_lines_of(target: Target) -> FileLines | None:
-    """Return the file and lines that a finding on this target refers to; None if the target has no source file."""
+    """Return the manifest file and line numbers to show with a finding, or None if the target is not from a file."""
     file = target.facts.get(FILE)
     return FileLines(file, target.facts.get(LINES) or [target.facts[LINE]]) if file and file != STDIN else None
 
@@ -109,8 +118,8 @@ def is_daemon(pod: Any) -> bool:
 def is_harmed(other: Any) -> bool:
     """Return True if this target, which is in a fault's blast radius, is actually affected by the fault.
 
-    Static pods, DaemonSet pods (unless their ``SWEPT`` fact is set), finished pods and objects that the fleet created
-    for a fault are not affected.
+    Return False for static pods, finished pods and objects that Simian Army created for a fault. A DaemonSet pod counts
+    as affected only if ``Target.facts[SWEPT]`` is set.
     """
     facts = other.facts
     stays_as_daemon = is_daemon(other) and facts.get(SWEPT) is not True
@@ -135,7 +144,10 @@ HALT = "simian-army/halt"
 
 
 def annotation_key(annotation: str) -> str:
-    """Return the key under which ``Target.labels`` holds an annotation. It cannot collide with a Kubernetes label."""
+    """Return the key for looking up an annotation in ``Target.labels``, which stores annotations alongside labels.
+
+    The key has the prefix ``annotation:``, so it cannot collide with a Kubernetes label.
+    """
     return f"annotation:{annotation}"
 
 
@@ -178,7 +190,7 @@ class NamedScope(Value):
 
 
 ALL_MONKEYS, THIS_MONKEY = "the configured monkeys", "this monkey"
-"""The subjects of error messages about a target search, as in "this monkey found no targets"."""
+"""The phrases that error messages use for who searched for targets, as in "this monkey found no targets"."""
 
 
 def resolve(name: str, found: Sequence[Target], finder: str = ALL_MONKEYS) -> Target | NamedScope:
@@ -257,7 +269,10 @@ def _names(target: Target) -> tuple[str, ...]:
 
 
 def _with_full_kind(name: str) -> str:
-    """Normalise ``deploy/web``, ``deployments web`` and so on to ``deployment web``; empty if there is no kind."""
+    """Normalise a name such as ``deploy/web`` or ``deployments web`` to ``deployment web``.
+
+    Return an empty string if the name has no prefix that could be a kind.
+    """
     kind, separator, rest = name.replace(" ", "/", 1).partition("/")
     kind = kind.lower()
     singular = f"{kind[:-3]}y" if kind.endswith("ies") else kind.removesuffix("s") or kind
@@ -288,9 +303,9 @@ def _suggest(name: str, found: Sequence[Target], scopes: set[str], finder: str) 
 
 
 WORKLOADS = "workloads"
-"""The key that holds references to a target's workloads, in its facts and in an INTENDED event's data.
+"""The key for the list of a target's workloads in ``Target.facts`` and in INTENDED events.
 
-For a fault's target, it also includes the workloads of everything that the fault affects.
+For the target of a fault, the list also includes the workloads of all other objects that the fault affects.
 """
 
 MOST_WORKLOADS = 10
@@ -311,7 +326,10 @@ class ObjectReference(NamedTuple):
 
 
 def with_workloads(target: Target, others: Iterable[Target]) -> Target:
-    """Return a copy of a fault's target whose facts also list the workloads of the other affected targets."""
+    """Return a copy of ``target`` with the workloads of ``others`` added to ``Target.facts``.
+
+    ``others`` are the other targets that a fault affects, such as the pods on a drained node.
+    """
     found = dict.fromkeys(workload for affected in (target, *others) for workload in workloads_in(affected.facts))
     workloads = [workload for workload in found if workload.uid != target.id][:MOST_WORKLOADS]
     return replace(target, facts={**target.facts, WORKLOADS: tuple(workloads)}) if workloads else target
@@ -342,7 +360,10 @@ def owners_of(target: Target) -> tuple[str, ...]:
 
 
 def with_owners(target: Target, others: Iterable[Target]) -> Target:
-    """Return a copy of a fault's target whose facts also list the owners of the other affected targets."""
+    """Return a copy of ``target`` with the owners of ``others`` added to ``Target.facts``, so that all are notified.
+
+    ``others`` are the other targets that a fault affects, such as the pods on a drained node.
+    """
     owners = {*owners_of(target), *(owner for other in others for owner in owners_of(other))}
     return replace(target, facts={**target.facts, OWNERS: tuple(sorted(owners))}) if owners else target
 

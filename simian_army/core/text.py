@@ -65,8 +65,8 @@ SIMILAR = 0.6
 def suggest(name: str, known: Iterable[str], similarity: float = SIMILAR) -> str:
     """Return a suggestion such as ``did you mean minutes?`` for ``minuts``; empty if no known name is similar.
 
-    For a hyphenated name (``pod-kill``), every word must be similar, or ``name`` must be another tool's name for the
-    same thing. A looser match would be unsafe, because faults with similar names, such as ``pod-kill`` and
+    If ``name`` is hyphenated, the suggestion must resemble it in every word, unless ``name`` is what another tool calls
+    the same fault. A looser match would be unsafe, because faults with similar names, such as ``pod-kill`` and
     ``pod-failure``, can have different effects.
     """
     meant = closest(name, known, similarity)

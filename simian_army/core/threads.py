@@ -58,7 +58,10 @@ class ThreadPools:
         self._pools[pool].submit(work)
 
     def close(self) -> None:
-        """Wait for running work to finish, and cancel queued work. The next process picks up the cancelled work."""
+        """Shut down all pools, waiting for running work to finish.
+
+        Queued work is cancelled, and is left for the next Simian Army process to pick up.
+        """
         for pool in self._pools.values():
             pool.shutdown(wait=True, cancel_futures=True)
 

@@ -26,7 +26,10 @@ class Value(Struct, frozen=True):
 
 
 class _FromDataclass:
-    """A descriptor that provides a dataclass-only attribute by generating an equivalent dataclass on demand."""
+    """A descriptor that lets a ``Struct`` pass for a dataclass.
+
+    It looks up an attribute such as ``__dataclass_fields__`` on an equivalent dataclass, which is generated on demand.
+    """
 
     def __set_name__(self, owner: type, name: str) -> None:
         self.name = name

@@ -32,7 +32,7 @@ AUTOSCALERS = "autoscalers"
 """The key in ``Target.facts`` for a workload's list of ``Autoscaler`` entries, which may be empty."""
 
 SCALED_OBJECT = "ScaledObject"
-"""The KEDA kind from which KEDA creates a HorizontalPodAutoscaler."""
+"""The kind of KEDA's autoscaling resource. KEDA creates a HorizontalPodAutoscaler for each ScaledObject."""
 
 SERVICES = "services"
 """The key in ``Target.facts`` for the Services that expose a workload's pods, as a list of ``ServedBy`` entries."""
@@ -61,10 +61,13 @@ SOURCES = {
 """The resources that each fact is read from."""
 
 FROM_BUDGETS = frozenset({BUDGETS, BUDGET_STATUS, LIMITS})
-"""The facts that require reading PodDisruptionBudgets."""
+"""The keys in ``Target.facts`` whose values are computed from PodDisruptionBudgets."""
 
 HELPFUL = frozenset({AUTOSCALERS, SERVICES})
-"""Optional facts. Without them a rule still finds the problem, but gives less specific advice."""
+"""The keys in ``Target.facts`` that are optional for conformity rules.
+
+If this data is missing, a rule still detects the problem, but gives less specific advice.
+"""
 
 WORKLOAD_FACTS = HELPFUL.union(SOURCES)
 
@@ -85,7 +88,7 @@ class BudgetStatus(Value, rename="camel"):
 
 
 class Limits(Value):
-    """The minimum number of ready pods, as the quorum guard computes it.
+    """The limits that the quorum guard uses to decide how many of a workload's pods must stay ready.
 
     - ``must_stay``: the number that ``safety.quorum.keep`` requires.
     - ``floors``: PodDisruptionBudgets and autoscalers, each with the number of pods that may be disrupted (``room``).
@@ -160,12 +163,13 @@ class PastFault(Value):
 
 
 class History(Value):
-    """A workload's faults in the last ``HISTORY_DAYS`` days, and how to inject the next one.
+    """A workload's faults in the last ``HISTORY_DAYS`` days, and the commands for injecting new ones.
 
     - ``faults``: newest first.
     - ``opted_in``: True if the workload's pods may receive faults.
     - ``days``: the workload's age; None if unknown.
-    - ``commands``: for each fault kind that a configured monkey can inject into its pods, the command that does so.
+    - ``commands``: maps each fault kind to the command that injects it into the workload's pods. Only fault kinds that
+      a configured monkey can inject are included.
     """
 
     faults: Sequence[PastFault] = ()
@@ -215,11 +219,11 @@ def _read(facts: Json, name: str, kind: type[T]) -> T | None:
 
 
 class MemberCount(Value):
-    """Counts how many of a group's members stay ready, given the active faults and a new one.
+    """Calculates how many of a group's members would stay ready if one more fault were injected.
 
-    ``ours`` are the members with an active fault. Some still count as ready because the fault has not taken effect yet,
-    and the others are already unavailable. ``going`` are the members that the new fault stops, some of which may
-    already have an active fault. No member is subtracted twice.
+    ``ours`` holds the members that already have an active fault. They may still be reported as ready if that fault has
+    not taken effect yet. ``going`` holds the members that the new fault would take down. A member that is in both sets
+    is counted only once.
     """
 
     health: Health

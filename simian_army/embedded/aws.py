@@ -33,7 +33,7 @@ ACCOUNT = "123456789012"
 """The account that moto uses for unknown credentials."""
 
 SEEDING = "simian-seed"
-"""The user agent of the requests that create the demo's instances. They are not recorded."""
+"""The user agent for requests that set up the demo's instances. The server omits them from its request log."""
 
 # moto is not thread-safe: describing instances fails while another request changes their tags.
 _MOTO_LOCK = threading.Lock()
@@ -138,7 +138,10 @@ def _cache_lookups() -> None:
 
 
 class _Front(Value):
-    """Dispatches each request to an ``Addition`` or to ``moto``, and records it as described in ``CloudServer``."""
+    """The WSGI app in front of moto. It lets our ``Addition`` handlers respond to a request before moto does.
+
+    It also records requests in ``CloudServer.asked`` and ``CloudServer.writes``.
+    """
 
     moto: App
     server: CloudServer

@@ -26,7 +26,11 @@ def demo_cluster() -> Iterator[KubeServer]:
 
 
 def demo_objects(web_labels: dict[str, str] | None = None) -> list[Json]:
-    """Return the demo's objects in creation order. Only the opted-in web Deployment and a DaemonSet run on node-a."""
+    """Return the demo cluster's Kubernetes objects, in the order in which to create them.
+
+    ``web_labels`` are extra labels for the ``web`` Deployment. ``node-a`` runs only that Deployment, which has opted in
+    to faults, and a DaemonSet.
+    """
     return [
         *(_node(name) for name in ("node-a", "node-b", "node-c")),
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}},

@@ -1,7 +1,8 @@
 """A simulated kubelet for the demo's test pods.
 
 It never executes a pod's command or hooks. Every test pod runs ``DemoServer`` and the real sidecar in one thread,
-connected by loopback sockets. Only a native preStop sleep and the grace period in the pod's spec have any effect.
+connected by loopback sockets. The only parts of the pod spec that are simulated are the termination grace period and a
+preStop ``sleep`` action.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The application in the demo's test pods: a small HTTP server with a common flaw."""
+"""The application in the demo's test pods: a small HTTP server that deliberately stops listening too early."""
 
 from __future__ import annotations
 

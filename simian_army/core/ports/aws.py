@@ -47,8 +47,9 @@ class AwsPort(Protocol):
     def get_all(self, targets: Sequence[Target], expected: str = "") -> Mapping[str, dict[str, Any]]:
         """Read several instances in one account and region. Return them as ``get`` does, keyed by target id.
 
-        Instances that are gone or unreadable are omitted. For an instance in the ``expected`` state, the result may
-        contain only ``State`` and the ``Tags`` that hold a fault's mark, because those are much faster to read.
+        Instances that are gone or unreadable are omitted. ``expected`` is an instance state, such as ``running``. An
+        instance in that state may be returned in a short form that is much faster to read, with only its ``State`` and
+        the ``Tags`` that hold a fault's mark.
         """
         ...
 
@@ -93,7 +94,9 @@ class AwsPort(Protocol):
         ...
 
     def mark(self, target: Target, mark: Mark) -> None:
-        """Store a fault's signed mark in tags that do not propagate to instances, and verify that it was written.
+        """Store a fault's signed mark in the target's tags, and verify that it was written.
+
+        On an Auto Scaling Group, the tags are not propagated to the group's instances.
 
         Raises:
             Refused: the target has another fault's mark, or the mark does not fit into tags.
@@ -101,9 +104,9 @@ class AwsPort(Protocol):
         ...
 
     def unmark(self, target: Target, mark: Mark, obj: Json | None = None) -> None:
-        """Remove any remaining tags of this run's mark. Do nothing if there is no mark or it belongs to another run.
+        """Remove the tags that hold ``mark``. Do nothing if the target has no mark, or has one from another run.
 
-        ``obj`` is a freshly read instance; if omitted, the target is read first. A mark that this process wrote is
+        Pass ``obj`` if you have just read the instance, to avoid reading it again. A mark that this process wrote is
         removed even if it is not visible yet, because AWS tags are eventually consistent.
         """
         ...
@@ -121,7 +124,10 @@ class AwsPort(Protocol):
         ...
 
     def describe_marks(self, obj: Json) -> str:
-        """Describe the fault marks of all fleets on an object returned by ``get``; empty if there are none."""
+        """Describe the fault marks in an object's tags, including marks that other fleets wrote.
+
+        ``obj`` is a result of ``get``. Return an empty string if it has no marks.
+        """
         ...
 
     def has_mark(self, obj: Json, mark: Mark) -> bool:

@@ -29,7 +29,7 @@ class KubernetesPort(Protocol):
     """
 
     def get(self, target: Target) -> dict[str, Any] | None:
-        """Return the object as JSON; None if it is gone, or if its name now belongs to an object with another uid."""
+        """Return the object as JSON, or None if it was deleted or has been recreated with a different uid."""
         ...
 
     def evict(self, target: Target, grace: int | None = None) -> None:
@@ -66,7 +66,10 @@ class KubernetesPort(Protocol):
         ...
 
     def unmark(self, obj: Json, mark: Mark) -> list[Json]:
-        """Return the JSON Patch that removes a fault's mark from an object; empty if that run left no mark on it."""
+        """Return the JSON Patch that removes a fault's mark from an object.
+
+        The patch is empty if the object has no mark, or has one from a different run.
+        """
         ...
 
 
@@ -86,7 +89,7 @@ class KubernetesBatchPort(KubernetesPort, Protocol):
     def listed(
         self, kind: str, labels: str = "", fields: Sequence[tuple[str, str]] = ()
     ) -> Mapping[str, dict[str, Any]]:
-        """Return, by uid, all objects of a cluster-scoped kind that match a label query and these fields."""
+        """Return the objects of a cluster-scoped kind that match the label and field selectors, keyed by uid."""
         ...
 
 
@@ -154,7 +157,7 @@ class KubernetesCreatePort(KubernetesNearPort, Protocol):
         ...
 
     def find_by_name(self, kind: str, scope: str, name: str) -> dict[str, Any] | None:
-        """Return the object with this name, regardless of its uid; None if there is none."""
+        """Return the object with this name, regardless of its uid, or None if it does not exist."""
         ...
 
 
@@ -162,7 +165,7 @@ TOXIPROXY = "ghcr.io/shopify/toxiproxy:2.12.0@sha256:9378ed52a28bc50edc1350f936f
 
 
 class ProxyPodSettings(Value):
-    """The configuration of proxy pods.
+    """The settings for proxy pods, which latency faults create to route traffic through toxiproxy.
 
     - ``sidecar``, ``toxiproxy``: the images, with tag or digest.
     - ``pull_secrets``: the names of the image pull Secrets.
@@ -247,7 +250,7 @@ class KubernetesResiliencePort(KubernetesCreatePort, KubernetesServicePort, Prot
     def missing_permissions(
         self, scope: str, needed: Sequence[Permission], everywhere: Sequence[Permission]
     ) -> Sequence[str]:
-        """Describe each ``needed`` permission that we lack.
+        """Check the RBAC permissions in ``needed``, and return a description of each one that is missing.
 
         Permissions are checked in ``scope``, except that those also listed in ``everywhere`` are checked cluster-wide.
         """
@@ -307,7 +310,7 @@ class SecretsPort(Protocol):
     """
 
     def get_secret(self, namespace: str, name: str) -> dict[str, Any] | None:
-        """Return a Secret as JSON; None if there is none."""
+        """Return a Secret as JSON, or None if it does not exist."""
         ...
 
     def list_secrets(self, namespace: str, labels: str) -> list[dict[str, Any]]:

@@ -43,9 +43,9 @@ class ToxiproxyPort(Protocol):
         ...
 
     def toxic(self, target: Target, mark: Mark) -> str:
-        """Return the name of the toxic for this mark: ``simian-<fleet>-<run>-<deadline>-<mac>``.
+        """Return the name for a fault's toxic, which encodes its mark: ``simian-<fleet>-<run>-<deadline>-<mac>``.
 
-        If a mark has several toxics, their names get the suffixes ``.1``, ``.2`` and so on.
+        If the fault adds several toxics, their names get the suffixes ``.1``, ``.2`` and so on.
         """
         ...
 
@@ -134,7 +134,7 @@ MICROSECONDS = {"slice_delay": 1000}
 
 
 DEFAULT_LATENCY = 200
-"""The delay in milliseconds for a fault that specifies no toxic."""
+"""The latency, in milliseconds, that a fault adds if its parameters do not specify any toxic."""
 
 
 def check_toxics(fault: Fault) -> None:
@@ -166,7 +166,7 @@ def _is_share(fault: Fault) -> bool:
 
 
 def toxics_from_params(fault: Fault) -> tuple[Json, ...]:
-    """Return the unnamed toxics for a fault's validated parameters, in toxiproxy's API format.
+    """Convert a fault's validated parameters to toxics in toxiproxy's API format. The toxics have no names yet.
 
     Raises:
         Refused: the parameters conflict.
@@ -189,7 +189,10 @@ def toxics_from_params(fault: Fault) -> tuple[Json, ...]:
 
 
 def amounts_from_params(fault: Fault) -> dict[str, int]:
-    """Return a fault's numeric parameters that have a unit, including latency and jitter if the fault adds a delay."""
+    """Return the delays, rates and sizes that a fault applies, keyed by parameter name.
+
+    If the fault adds latency, ``latency`` and ``jitter`` are included even if the user did not set them.
+    """
     delay = next((attributes for kind, attributes in _types(fault) if kind == "latency"), {})
     given = {name: value for name, value in _given(fault).items() if PARAMS[name].unit}
     return {**delay, **given}

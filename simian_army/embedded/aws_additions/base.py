@@ -72,10 +72,10 @@ class AwsRequest(Value):
 
 
 class Addition:
-    """Base class for overriding moto. Each method handles the ``service`` action of the same name.
+    """Base class for handlers that add to or override moto's simulation of an AWS service.
 
-    A method, such as ``stop_task``, takes the ``AwsRequest``. It returns the response in boto3's format or raises
-    ``AwsError``.
+    A subclass sets ``service`` and defines one method per API action, such as ``stop_task`` for ``StopTask``. Each
+    method takes an ``AwsRequest``, and returns the response in boto3's format or raises ``AwsError``.
     """
 
     service: ClassVar[str]
@@ -169,7 +169,10 @@ def _protocol(service: str) -> str:
 
 
 def _routes(service: str) -> Iterator[tuple[str, re.Pattern[str]]]:
-    """Yield each action with its HTTP method and path pattern, for a service whose requests do not name the action."""
+    """Yield each of a service's actions with a regex that matches its HTTP method and path.
+
+    Requests to REST-style services do not name their action, so it has to be inferred in this way.
+    """
     model = _model(service)
     for name in model.operation_names:
         http = model.operation_model(name).http

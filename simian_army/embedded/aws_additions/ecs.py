@@ -1,4 +1,4 @@
-"""ECS tasks. moto stores clusters, services and their tags, but its services never start tasks."""
+"""Simulate ECS tasks. moto stores clusters, services and tags, but never starts any tasks for a service."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _NEXT_STATE = {
         "DEACTIVATING": "STOPPING",
     },
 }
-"""A task's state transitions, by its desired status."""
+"""The next state of an ECS task, looked up first by its desired status and then by its current state."""
 
 _PAGE = 100
 _ZONES = "abc"

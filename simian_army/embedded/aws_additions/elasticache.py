@@ -32,7 +32,7 @@ class ElastiCache(Failovers):
         return answer
 
     def describe_cache_clusters(self, request: AwsRequest) -> Body:
-        """Include the replication groups' nodes in the response."""
+        """Return moto's list of cache clusters, with an entry added for each node of a replication group."""
         nodes = [
             {"CacheClusterId": node, "ReplicationGroupId": name, "CacheClusterStatus": "available"}
             | self.fields.get(node, {})
@@ -42,7 +42,7 @@ class ElastiCache(Failovers):
         return {"CacheClusters": [*request.usual_answer()["CacheClusters"], *nodes]}
 
     def list_tags_for_resource(self, request: AwsRequest) -> Body:
-        """Hide the tags of a group that is not available."""
+        """Return a resource's tags, or raise ``AwsError`` if it is a replication group that is not ``available``."""
         name = request.params["ResourceName"].rpartition(":")[2]
         if self.fields.get(name, {}).get("Status", "available") != "available":
             raise AwsError("InvalidReplicationGroupState", f"Replication group {name} is not available")

@@ -10,10 +10,10 @@ from simian_army.embedded.aws_additions.base import Addition, AwsRequest, Body
 
 
 class Failovers(Addition):
-    """Base class for simulated failovers. A failover advances one step each time the service's events are read.
+    """Base class for simulated failovers. A failover advances one step on each ``DescribeEvents`` request.
 
     - ``is_paused``: if True, reading the events does not advance failovers.
-    - ``fields``: the fields that override moto's description, keyed by object name.
+    - ``fields``: values that override those in moto's ``Describe*`` responses, keyed by resource name.
     - ``failovers``: the database or cache name of each accepted failover.
     """
 
@@ -25,7 +25,7 @@ class Failovers(Addition):
         self._steps: dict[str, list[Callable[[], object]]] = {}
 
     def show(self, name: str, **fields: object) -> None:
-        """Override these fields in an object's description."""
+        """Make future ``Describe*`` responses report these field values for the named database or cache."""
         self.fields[name] = {**self.fields.get(name, {}), **fields}
 
     def report(self, source: str, source_type: str, message: str, ago: timedelta = timedelta(0)) -> None:

@@ -1,4 +1,7 @@
-"""Simulate FIS experiments, because moto's complete after only three reads. moto still stores the templates."""
+"""Simulate AWS Fault Injection Service (FIS) experiments.
+
+In moto, an experiment completes as soon as it has been read three times, so moto is used only to store the templates.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,8 @@ class Fis(Addition):
 
     - ``experiments``: all experiments, by id. ``lever``: the status of the safety lever.
     - ``choices``: the ARNs that each target resolves to, by target name. The default is its ``resourceArns``.
-    - ``is_slow``: if True, transient states advance only when a test calls ``advance``, not before each read.
+    - ``is_slow``: if True, an experiment stays in a transient state, such as ``initiating``, until a test calls
+      ``advance``. Otherwise, it advances whenever it is read.
     """
 
     service: ClassVar[str] = "fis"
@@ -47,7 +51,8 @@ class Fis(Addition):
     def end(self, experiment: Body, status: str, reason: str = "Experiment completed.") -> None:
         """Set the status of an experiment and its actions.
 
-        An action with ``startAfter`` is started only when the experiment completes.
+        In this simulation, an action that waits for another (``startAfter``) does not start until the status is set to
+        ``completed``.
         """
         now = self.clock.now()
         change = {"state": {"status": status, "reason": reason}, **({"endTime": now} if status in _ENDED else {})}

@@ -1,4 +1,7 @@
-"""RDS failovers. moto swaps a cluster's writer instantly, reboots nothing, and emits no failover or reboot events."""
+"""Simulate RDS failovers more realistically than moto does.
+
+moto swaps a cluster's writer instantly, never reboots an instance, and emits no failover or reboot events.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ class Rds(Failovers):
         self._members: dict[str, list[Body]] = {}  # by cluster, as last described
 
     def describe_db_clusters(self, request: AwsRequest) -> Body:
-        """Return moto's response, with the values in ``fields`` overriding those of each database."""
+        """Return moto's description of the DB clusters, with the overrides in ``self.fields`` applied."""
         answer = request.usual_answer()
         for cluster in answer["DBClusters"]:
             cluster.update(self.fields.get(cluster["DBClusterIdentifier"], {}))
@@ -31,14 +34,14 @@ class Rds(Failovers):
         return answer
 
     def describe_db_instances(self, request: AwsRequest) -> Body:
-        """Return moto's response, with the values in ``fields`` overriding those of each database."""
+        """Return moto's description of the DB instances, with the overrides in ``self.fields`` applied."""
         answer = request.usual_answer()
         for instance in answer["DBInstances"]:
             instance.update(self.fields.get(instance["DBInstanceIdentifier"], {}))
         return answer
 
     def describe_blue_green_deployments(self, request: AwsRequest) -> Body:
-        """Return the deployments in ``blue_green``. moto fails on paginated requests for them."""
+        """Return the deployments in ``self.blue_green``. moto's own handler fails on paginated requests."""
         del request
         return {"BlueGreenDeployments": self.blue_green}
 

@@ -72,7 +72,10 @@ class ZonalShifts(Addition):
         return _without(shift, "shiftType")
 
     def get_managed_resource(self, request: AwsRequest) -> Body:
-        """Return a resource's shifts, and the zone weights of the shift that takes precedence."""
+        """Return a resource's active zonal shifts and autoshifts, and the resulting traffic weight of each zone.
+
+        A zonal shift takes precedence over an autoshift.
+        """
         arn = request.params["resourceIdentifier"]
         zones, shifts = self._zones(arn), self.active(arn)
         autoshifts = [

@@ -43,7 +43,11 @@ Json = dict[str, Any]
 
 
 class WriteOptions(Value):
-    """Write options. ``uid`` and ``version`` are preconditions, ``dry`` means dry run, and ``grace`` is in seconds."""
+    """The options for a create, update or delete request.
+
+    ``uid`` and ``version`` are preconditions on the object's uid and resourceVersion. ``dry`` requests a dry run, and
+    ``grace`` is the deletion grace period in seconds.
+    """
 
     dry: bool = False
     uid: str = ""

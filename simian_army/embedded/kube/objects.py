@@ -19,7 +19,7 @@ ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
 
 def meta(obj: Json) -> Json:
-    """Return an object's metadata; empty if it has none."""
+    """Return an object's metadata, or an empty dict if it has none."""
     found: Json = obj.get("metadata") or {}
     return found
 
@@ -35,23 +35,23 @@ def uid_of(obj: Json) -> str:
 
 
 def space_of(obj: Json) -> str:
-    """Return an object's namespace; empty for a cluster-scoped object."""
+    """Return an object's namespace, or an empty string if the object is cluster-scoped."""
     return str(meta(obj).get("namespace", ""))
 
 
 def labels_of(obj: Json) -> dict[str, str]:
-    """Return an object's labels; empty if it has none."""
+    """Return an object's labels, or an empty dict if it has none."""
     return meta(obj).get("labels") or {}
 
 
 def spec_of(obj: Json) -> Json:
-    """Return an object's spec; empty if it has none."""
+    """Return an object's spec, or an empty dict if it has none."""
     found: Json = obj.get("spec") or {}
     return found
 
 
 def status_of(obj: Json) -> Json:
-    """Return an object's status; empty if it has none."""
+    """Return an object's status, or an empty dict if it has none."""
     found: Json = obj.get("status") or {}
     return found
 
@@ -62,7 +62,7 @@ def leaving(obj: Json) -> bool:
 
 
 def controller_of(obj: Json) -> Json | None:
-    """Return the owner reference to an object's controller; None if it has no controller."""
+    """Return the owner reference that points to an object's controller, or None if it has no controller."""
     return next((r for r in meta(obj).get("ownerReferences") or () if r.get("controller")), None)
 
 

@@ -1,4 +1,7 @@
-"""Handle reads in the embedded Kubernetes: objects, metadata, tables, and lists paginated from one snapshot."""
+"""Handle get and list requests in the embedded Kubernetes API server.
+
+Objects are returned in full, as metadata only, or as a table. All pages of a list come from the same snapshot.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ TOO_OLD = (
 def token(version: int, row: RowKey) -> str:
     """Return the continue token for the next page.
 
-    It encodes the list's version (-1 for the latest) and the last row.
+    It encodes the list's resourceVersion (-1 for the latest), and the namespace and name of the last object returned.
     """
     text = json.dumps({"v": "meta.k8s.io/v1", "rv": version, "start": f"{row[0]}/{row[1]}"})
     return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
@@ -164,7 +167,7 @@ def shaped(cluster: Cluster, obj: Json, wanted: str, resource: Resource) -> Json
 
 
 def versioned(obj: Json, resource: Resource) -> Json:
-    """Return a custom object with the requested API version; all versions have the same content."""
+    """Return a custom object with ``apiVersion`` set to the requested version. No other fields are converted."""
     return obj if obj.get("apiVersion") == resource.api_version else {**obj, "apiVersion": resource.api_version}
 
 

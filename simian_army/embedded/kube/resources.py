@@ -20,8 +20,8 @@ class Resource:
     - ``short``: its short names, such as ``po``.
     - ``status``, ``generation``: whether its objects have a status, and whether they have a generation, which increases
       when the spec changes.
-    - ``scale``: the paths of the desired replicas, the current replicas and the selector; None if there is no scale
-      subresource.
+    - ``scale``: the field paths from which the scale subresource reads the desired replicas, the current replicas and
+      the selector. None if the resource cannot be scaled.
     - ``custom``: whether a CustomResourceDefinition defines it.
     - ``fields``: the fields that a field selector can use, besides name and namespace.
     """
@@ -145,16 +145,16 @@ class Catalogue:
         return list(self._by_path.values())
 
     def at(self, group: str, version: str, plural: str) -> Resource | None:
-        """Return the resource with this group, version and plural name; None if there is none."""
+        """Return the resource type with this API group, version and plural name, or None if it is not served."""
         return self._by_path.get((group, version, plural))
 
     def of(self, api_version: str, kind: str) -> Resource | None:
-        """Return the resource with this ``apiVersion`` and kind; None if there is none."""
+        """Return the resource type with this ``apiVersion`` and kind, or None if it is not served."""
         found = (r for r in self._by_path.values() if r.kind == kind and r.api_version == api_version)
         return next(found, None)
 
     def named(self, kind: str) -> Resource | None:
-        """Return a resource by its kind, plural or id; None if there is none."""
+        """Look up a resource type by a name such as ``Job``, ``jobs`` or ``jobs.batch``. Return None if not found."""
         return next((r for r in self._by_path.values() if kind in (r.kind, r.plural, r.id)), None)
 
     def learn(self, change: StoreEvent) -> None:

@@ -39,7 +39,7 @@ class Index:
         return len(self._keys.get(("node", node), ()))
 
     def follow(self, key: Key, old: Json | None, new: Json | None) -> None:
-        """Update the index for a change from ``old`` to ``new``; None means that there is no object."""
+        """Update the index after an object changes. ``old`` is None on creation, and ``new`` is None on deletion."""
         before = set(_terms(key, old)) if old else set()
         after = set(_terms(key, new)) if new else set()
         for term in before - after:
@@ -102,7 +102,7 @@ class Store:
         self._listeners: list[Callable[[StoreEvent], None]] = []
 
     def get(self, key: Key) -> Json | None:
-        """Return the object with this key; None if it does not exist."""
+        """Return the object with this key, or None if it does not exist."""
         return self._tables.get(key.resource, {}).get((key.namespace, key.name))
 
     def put(self, key: Key, obj: Json) -> Json:
@@ -120,7 +120,7 @@ class Store:
             return stored
 
     def remove(self, key: Key) -> Json | None:
-        """Remove an object, and return its last state; None if there was none."""
+        """Remove an object and return its last state. Return None if the object does not exist."""
         with self.lock:
             row = (key.namespace, key.name)
             old = self._tables.get(key.resource, {}).pop(row, None)
@@ -134,7 +134,10 @@ class Store:
             return last
 
     def rows(self, resource: str, namespace: str = "", after: RowKey = ("", ""), version: int = 0) -> list[Json]:
-        """Return a resource's objects that sort after the key ``after``, as of ``version`` (0 means the latest).
+        """List the objects of one resource type, sorted by namespace and name.
+
+        For pagination, ``after`` is the key of the last object on the previous page. ``version`` is the resourceVersion
+        to read at, or 0 for the latest.
 
         Raises:
             TooOld: the history does not reach back to ``version``.
@@ -186,7 +189,7 @@ class Store:
             self._history.clear()
 
     def resources(self) -> Iterable[str]:
-        """Return the ids of the resources that have objects."""
+        """Return the ids, such as ``deployments.apps``, of the resource types that have at least one stored object."""
         return [name for name, table in self._tables.items() if table]
 
     def _changed_since(self, resource: str, version: int) -> dict[RowKey, Json | None]:

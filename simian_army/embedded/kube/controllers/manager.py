@@ -1,4 +1,4 @@
-"""Run the embedded Kubernetes controllers in one thread, reconciling each object that has changed or is due."""
+"""Run the embedded Kubernetes controllers in one thread, reconciling objects when they change or are requeued."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Kubelet(Protocol):
         ...
 
     def log(self, pod: dict[str, Any], query: Mapping[str, str]) -> str | None:
-        """Return the response to a request for the pod's log; None if there is no such log."""
+        """Return the pod's log, or None if this kubelet has none. ``query`` holds the log request's parameters."""
         ...
 
     def stop(self) -> None:

@@ -188,7 +188,10 @@ def _children(cluster: Cluster, owner: Json, resource: str) -> list[Json]:
 
 
 def _keep_revision(cluster: Cluster, owner: Json) -> None:
-    """Ensure that the owner's current template has a ControllerRevision with the highest revision number."""
+    """Record a workload's current pod template as its newest ControllerRevision.
+
+    If the same template was used before, its existing ControllerRevision is renumbered.
+    """
     template, namespace = spec_of(owner)["template"], str(meta(owner)["namespace"])
     name = f"{name_of(owner)}-{_digest(template)}"
     numbers = {name_of(kept): kept["revision"] for kept in _children(cluster, owner, CONTROLLER_REVISION.id)}
