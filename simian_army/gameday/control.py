@@ -53,7 +53,10 @@ class OrderRequest(Value):
 
 
 def offers(day: GameDayProgress) -> list[Offer]:
-    """Return the commands that a game day currently accepts, assuming that its leader is running."""
+    """Return the commands that a game day currently accepts, such as pause or stop.
+
+    This does not check whether the process that runs the game day is still alive.
+    """
     if day.result or day.stopped:
         return []
     found = () if day.dry_run else _while_waiting(day, day.wait) if day.wait and day.next_step else _while_running(day)

@@ -29,9 +29,10 @@ LONGEST_WAIT = 60.0  # seconds to wait for reverts, and for the agent to inject 
 
 
 class LocalExecutor(Struct):
-    """Runs steps in this process.
+    """Runs game day steps in this process, rather than through an agent.
 
-    ``entry`` returns the monkey for a step, and ``approvals`` is a callback that injects approved faults.
+    ``entry`` is a callback that returns the monkey for a step. ``approvals`` is called periodically to inject any
+    faults that a user has approved in the meantime.
     """
 
     engine: Engine
@@ -89,7 +90,7 @@ class AgentExecutor(Value):
             raise PlatformError(f"the run did not start: {error}")
 
     def inject_approved(self) -> None:
-        """Check that an agent is still running. The agent injects approved faults itself."""
+        """Only check that an agent is still running, because the agent injects approved faults on its own."""
         self.watch.check()
 
     def revert(self, runs: list[str], why: Reason) -> list[str]:

@@ -54,9 +54,10 @@ class Follower(Struct):
             yield event
 
     def waiting(self, now: datetime) -> tuple[Wait | None, str, str]:
-        """Return what the game day is waiting for, and a long and a short description of what comes next.
+        """Return what the game day is waiting for and what comes next, as ``(wait, long_text, short_text)``.
 
-        The first value is None if the game day is not waiting, or is waiting for a person.
+        ``wait`` is None if the game day is not waiting, or is waiting for a person. Both texts describe what comes
+        next.
         """
         day = self.day
         if day.wait and day.next_step:

@@ -1,4 +1,7 @@
-"""Find the halts that affect a game day. The fleet's leader records every halt in the ledger, whatever its source."""
+"""Find the halts (emergency stops) that affect a game day.
+
+Only the ledger has to be read, because the leader agent records every halt there, wherever the halt was set.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +18,9 @@ from simian_army.results.game_days import HALTED
 class HaltHistory(Struct):
     """Tracks the halts (emergency stops) recorded in the ledger. Call ``update`` to read new ones.
 
-    ``_in_force`` holds the active halts, keyed by source and scope. ``_latest`` is the most recent fleet-wide halt with
-    its ledger row, and ``_read`` is the last row that was read.
+    - ``_in_force``: the active halts, keyed by where each was set and the scope that it covers.
+    - ``_latest``: the most recent halt of the whole fleet, as ``(ledger row, halt)``.
+    - ``_read``: the last ledger row that was read.
     """
 
     ledger: Ledger

@@ -1,4 +1,7 @@
-"""Run a game day as its only leader process: start it, resume it after a crash, or abandon it."""
+"""Start a game day, resume it after a crash, or abandon it.
+
+Only one process at a time may run a game day. That process is called the game day's leader.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +57,8 @@ class DayOptions(Value):
 class RunnerDependencies(Value):
     """The factories that create a game day's step executor and steady-state monitors.
 
-    ``not_reverted`` returns the number of faults that are still active. It is called after the dependencies are closed.
+    ``not_reverted`` returns the number of faults that are still active at the end. It is called after the context
+    manager that provided this object has exited.
     """
 
     executor: Callable[[GameDayLog], StepExecutor]
@@ -70,7 +74,10 @@ Its argument is the number of the first step, or None when resuming a game day.
 
 
 class DayLeader(Value):
-    """Runs game days as their leader process. ``log.dry_run`` determines whether they are dry runs."""
+    """Runs a game day, and ensures that no other process runs it at the same time.
+
+    The game day is a dry run if ``log.dry_run`` is set.
+    """
 
     log: GameDayLog
     locks: DayLocks
@@ -146,7 +153,10 @@ def _begins_anew(unfinished: GameDayProgress, options: DayOptions) -> bool:
 def _only_leader(
     log: GameDayLog, locks: DayLocks, plan: GameDayPlan, options: DayOptions, stop: threading.Event
 ) -> Iterator[DayStartData]:
-    """Hold the lock for this game day file, and yield the lock details to record. Each dry run has its own lock.
+    """Hold a lock that prevents other processes from running the same game day file.
+
+    Yield the lock's details, for the caller to record in the ledger. A dry run gets a lock of its own, so it never
+    blocks another run.
 
     Raises:
         AlreadyLed: another process is leading the game day.

@@ -24,10 +24,11 @@ RENEW_EVERY, LOCK_LASTS = 2.0, 30.0
 
 
 class DayLocks(Value):
-    """The locks by which other processes detect a live game day leader. A leader that dies loses its lock.
+    """Locks that show whether the process running a game day is still alive.
 
-    Each lock is a file next to the ledger's ``file``, and the file survives a crash. If the ledger is on a server,
-    ``on_server`` returns a second lock with the same name on that server, which other machines can see.
+    Each lock uses a file next to the ledger's ``file``. If the process dies, the lock is released but the file remains.
+    If the ledger is on a database server, ``on_server`` provides a second lock of the same name there, so that other
+    machines can see it.
     """
 
     file: Path
@@ -37,9 +38,10 @@ class DayLocks(Value):
 
     @contextmanager
     def keep(self, name: str) -> Iterator[DayStartData | None]:
-        """Hold the named lock. Yield the lock details to record in the ledger, or None if another process holds it.
+        """Hold the named lock for the duration of the ``with`` block.
 
-        A locking error is ignored, but other processes may then be unable to detect that this one is running.
+        Yield the lock's details to record in the ledger, or None if another process holds the lock. If locking fails
+        with an error, the block still runs, but other processes may be unable to detect that this one is alive.
         """
         file, is_shared = self._file_lock(name), False
         with ExitStack() as releasing:

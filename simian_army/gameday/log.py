@@ -68,14 +68,15 @@ class AlreadyLed(SimianError):
 
 
 class NewOrder(Exception):
-    """Raised when a step cannot start because the leader has not yet processed a new command."""
+    """Raised when a step is about to start, but a new command, such as pause or skip, must be handled first."""
 
 
 class GameDayLog(Value):
-    """Reads and writes the progress of game days. A dry run never resumes a real run, or vice versa.
+    """Reads and writes the progress of game days in the ledger.
 
-    ``led_since`` is the ledger row at which this process became the leader. If ``led_since`` is set, writes raise
-    `AlreadyLed` once another process has taken over.
+    Dry runs and real runs are tracked separately, so one never resumes the other. ``led_since`` is the ledger row at
+    which this process began running the game day. If it is set, writes raise `AlreadyLed` after another process has
+    taken over.
     """
 
     ledger: Ledger
@@ -130,7 +131,9 @@ class GameDayLog(Value):
         return day
 
     def start(self, plan: GameDayPlan, first: int = 1, lock: DayStartData | None = None) -> GameDayProgress:
-        """Record that a game day starts at step ``first``. Other processes use ``lock`` to check on its leader.
+        """Record that a game day is starting at step ``first``.
+
+        ``lock`` identifies the lock that this process holds, so that other processes can check that it is still alive.
 
         Raises:
             AlreadyLed: another process has just started the game day.
@@ -206,7 +209,8 @@ class GameDayLog(Value):
     ) -> None:
         """Record a step's result.
 
-        ``is_due`` means that the step must run again. ``halts`` are the scopes of the halts that affected the step.
+        Set ``is_due`` if the step has to run again. If a halt (emergency stop) affected the step, ``halts`` lists the
+        halted namespaces, with an empty string for the whole fleet.
         """
         reason = Reason(Code.HALTED if halts else Code.OTHER, why)
         ended = StepEndData(what=STEP_ENDED, number=number, state=state, coded_why=reason, halts=halts, is_due=is_due)
@@ -267,9 +271,10 @@ class GameDayLog(Value):
                 self.ledger.append(event)
 
     def record_bad_outcome(self, run: str, target: str, why: str) -> None:
-        """Record a failed result for the fault that ``run`` injected into the target whose ID is ``target``.
+        """Record a failed outcome for a fault, which is identified by its run ID and target ID.
 
-        The target's group, such as its Deployment, receives no more faults until the run has been analysed.
+        This blocks further faults on the target's group, such as its Deployment, until the run has been analysed with
+        `simian analyse`.
         """
         intent = next(event for event in self.ledger.query(run=run, phase=Phase.INTENDED) if event.target == target)
         fault, _ = fault_of(intent)

@@ -1,6 +1,7 @@
-"""Measure the steady state of a game day or of one step, in the process that leads the game day.
+"""Run the steady-state probes of a game day or of one step.
 
-As a result, an agent that executes the steps does not need to know the probes, and never receives their secrets.
+The probes always run in the process that runs the game day. Even if an agent injects the faults, the agent does not
+need the probes' definitions and never receives their secrets.
 """
 
 from __future__ import annotations
@@ -44,7 +45,10 @@ class SteadyStateMonitor(Struct):
         return problem
 
     def finish(self, stop: threading.Event, runs: Sequence[str] = ()) -> Conclusion:
-        """Measure for some time after the last fault, unless ``stop`` is set, and write the conclusion."""
+        """Finish monitoring after the last fault, then record and return whether the steady state held.
+
+        The probes keep running until their result is settled. Setting ``stop`` ends that wait early.
+        """
         self._stop_sampling()
         started = self.clock.monotonic()
         while not stop.is_set():
@@ -64,7 +68,7 @@ class SteadyStateMonitor(Struct):
         self._stop_sampling()
 
     def state(self) -> tuple[str, str] | None:
-        """Return the current problem, if any, as a state and a message."""
+        """If a probe has failed, return the resulting step state and a description of the failure; otherwise None."""
         if not self.problem:
             return None
         return next(((found.state, self.problem) for found in steady_state_result(self.record.conclude())), None)

@@ -63,13 +63,13 @@ class Order(Value):
 
 
 class StepProgress(Struct):
-    """The progress of one step. ``state`` is empty until the step ends.
+    """The progress of one game day step. ``state`` is empty until the step ends.
 
-    - ``runs``: one run, or several if the step restarted after a crash. The last one counts.
-    - ``is_due``: the step ended without a result, for example because of a halt, and runs again on request.
-    - ``other_tries``: finished attempts that no longer count because the step was repeated on request.
+    - ``runs``: the step's run IDs. There are several if it restarted after a crash, and the last decides the result.
+    - ``is_due``: True if the step ended without a result, for example after a halt, and a user can have it run again.
+    - ``other_tries``: finished attempts that no longer count, because a user asked to repeat the step.
     - ``row``: the ledger row of the command that started this attempt, or 0 for the first attempt.
-    - ``halts``: the namespaces whose halts ended or denied its faults. An empty name means the whole fleet.
+    - ``halts``: the namespaces in which a halt ended or blocked the step's faults. An empty name means the whole fleet.
     """
 
     number: int
@@ -104,12 +104,13 @@ class GameDayProgress(Struct):
     """The progress of one game day. ``steps`` are keyed by number, from 1. ``result`` is empty until the game day ends.
 
     - ``planned``: the steps as they were defined when the game day started or was last resumed.
-    - ``by``: who started the game day. ``first``: the step at which it started. ``leader``: its current or last leader.
-    - ``key``: the key of its `GameDayPlan`.
+    - ``by``: who started the game day. ``first``: the step at which it started.
+    - ``leader``: the process that is running the game day, or that ran it last.
+    - ``key``: the unique ledger key that prevents a GameDay object's plan from starting twice.
     - ``lock``: the name of the leader's lock. ``is_lock_shared``: the lock is visible to other machines.
     - ``current``: the step that started last. ``wait``: why the next one has not started.
     - ``held_because``: why the next step is waiting for a command even though the plan does not require one.
-    - ``is_released``: the command that the next step was waiting for has been given.
+    - ``is_released``: True once a user has allowed the waiting step to start.
     - ``turn``: a state version, used to detect stale commands. It is the ledger row of the last relevant state change.
     - ``led_since``: the ledger row at which the leader took over.
     - ``released_at``: the ledger row at which a person last allowed the game day to proceed.
@@ -219,7 +220,7 @@ def order_text(order: Order) -> str:
 
 
 def state_of(stored: object) -> str:
-    """Return the current name of a stored step or game day state. An earlier version may have used another name."""
+    """Convert a step or game day state from the ledger to its current name, since older versions used other names."""
     return STATES.get(str(stored), str(stored))
 
 

@@ -48,7 +48,7 @@ class GameDayRunner(Struct):
         self.steps.log.end(self.steps.day, "given up", f"{why}; {not_reverted(left)}" if left else why)
 
     def _earlier_failure(self) -> Ending | None:
-        """Return any step failure that a previous leader recorded before being interrupted."""
+        """If a step had already failed before the game day was interrupted, return the step's state and the reason."""
         for number, step in sorted(self.steps.refresh().steps.items()):
             if stored_result(step.state, step.why).word == "failed":
                 self.steps.broken = step.why if step.state == BROKEN else ""
@@ -56,7 +56,10 @@ class GameDayRunner(Struct):
         return None
 
     def _resume(self) -> Ending | None:
-        """Resume the steps that an earlier leader left without a result."""
+        """Resume the steps that were unfinished when the game day was interrupted.
+
+        Return the game day's final state and the reason if it cannot continue, and None otherwise.
+        """
         steps = self.steps
         for number, step in sorted(steps.refresh().steps.items()):
             if not (step.started or step.state) or step.state in (DONE, SKIPPED) or step.is_due:

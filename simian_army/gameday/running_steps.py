@@ -149,9 +149,10 @@ class RunningSteps(Struct):
         return self._end(number, *problem) if problem else None
 
     def resume(self, number: int) -> Ending | None:
-        """Resume a step that an earlier process started.
+        """Resume a step that was in progress when the game day was interrupted.
 
-        Restart the step if its faults were cut short, or if it is monitored by steady-state probes.
+        The step starts over if its faults ended early or were not all injected. It also starts over if it has
+        steady-state probes, because they did not run during the interruption.
         """
         progress = self.day.step(number)
         has_steady_state = DAY in self.monitors or self.steady_states(self.day.id, number) is not None
@@ -175,7 +176,7 @@ class RunningSteps(Struct):
     def wait_for_end(self, number: int, halt: str = "") -> Ending | None:
         """Wait until all of a step's faults have ended, and compare the result with the expected one.
 
-        ``halt`` is the halt that caused the faults to be reverted, if any.
+        Pass ``halt`` if the faults were reverted because of a halt (emergency stop).
         """
         skipped_by = ""
         while not (record := self.record(self.refresh().step(number))).over:
@@ -225,7 +226,7 @@ class RunningSteps(Struct):
         return record
 
     def day_requests(self) -> list[RequestTotals]:
-        """Return the request totals recorded for the steady states that the game day's file defines."""
+        """Return the counts of the requests that were sent to check the steady states in the game day's file."""
         return read_record(self.log.ledger.query(run=self.day.id, phase=Phase.CONCLUDED)).requests
 
     def evidence(self) -> str:
@@ -234,7 +235,10 @@ class RunningSteps(Struct):
         return evidence_text([*self.day_requests(), *of_monkeys])
 
     def begin_steady_state(self, number: int) -> Ending | None:
-        """Start measuring the steady state of a step or of the game day. Return any problem that prevents injection."""
+        """Start monitoring the steady state of step ``number``, or of the whole game day if ``number`` is ``DAY``.
+
+        If the initial check does not pass, no fault may be injected: return ``REFUSED`` and the reason.
+        """
         monitor = None if self.day.dry_run else self.steady_states(self.day.id, number)
         if monitor is None:
             return None
@@ -289,7 +293,10 @@ class RunningSteps(Struct):
             monitor.record.speed_up()
 
     def _inject(self, number: int) -> None:
-        """Inject a step's faults. Injection can take minutes, so any reverts that become necessary run meanwhile."""
+        """Inject a step's faults in a background thread, and wait for it to finish.
+
+        This can take minutes. If the step is skipped or interrupted in the meantime, reverting starts immediately.
+        """
         self._speed_up()  # the ledger shows an injection only after it has taken effect
         injecting = in_background(partial(self.executor.run_step, self.plan.steps[number - 1], self.day, number))
         ended = set[str]()
@@ -304,7 +311,10 @@ class RunningSteps(Struct):
         injecting.result()
 
     def _runs_to_end(self, number: int) -> tuple[set[str], Reason]:
-        """Return the runs to revert while a step's faults are still being injected, and the reason for the revert."""
+        """Check whether a step was skipped or interrupted while its faults are still being injected.
+
+        Return the IDs of the runs to revert, and the reason. The set is empty if nothing has to be reverted.
+        """
         day = self.day
         if problem := self._interruption(number):
             return {run for each in (*self.running, number) for run in day.step(each).runs}, self._revert_reason(
@@ -316,7 +326,11 @@ class RunningSteps(Struct):
         return set(), NO_REASON
 
     def _revert_reason(self, state: str, why: str) -> Reason:
-        """Return the reason to record for the reverted faults. Its code determines the faults' result."""
+        """Return the reason to record when faults are reverted early.
+
+        The reason's code distinguishes a requested stop from a violated steady state, which makes the faults count as
+        failed.
+        """
         if state == STOPPED:
             return Reason(Code.REQUESTED, why)
         if self.broken:
@@ -330,9 +344,9 @@ class RunningSteps(Struct):
         return self.stopped(f"during step {number}") if self.stop.is_set() else self.steady_state_problem()
 
     def _drop_steady_state(self, number: int) -> Ending | None:
-        """Stop measuring the steady state of a step that ended without a result.
+        """Stop monitoring the steady state of a step that ended without a result.
 
-        Return a problem only if a steady state was violated.
+        Return an `Ending` only if a steady state was violated. An inconclusive measurement is ignored.
         """
         problem = self.end_steady_state(number)
         return problem if self.broken else None

@@ -57,9 +57,10 @@ def entry_for_request(monkeys: Monkeys, request: Json) -> ConfiguredMonkey:
 
 
 def entry_of_held_fault(monkeys: Monkeys, name: str, kind: str) -> ConfiguredMonkey | None:
-    """Recreate the monkey of an active fault that a game day step or `simian test` injected; None for other faults.
+    """Return the monkey that is responsible for an active fault from a game day step or from `simian test`.
 
-    ``name`` is the monkey's name in the ledger, and ``kind`` is the fault's kind.
+    These monkeys are not in the configuration, so they are rebuilt from the monkey ``name`` and fault ``kind`` that the
+    ledger recorded. Return None for any other monkey, including a configured one that a step ran.
     """
     if name == BY_COMMAND:
         return entry_for_test(monkeys.kinds)

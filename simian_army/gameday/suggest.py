@@ -57,9 +57,10 @@ A denial from any other guard also counts as temporary if its suggested fix is t
 """
 
 PROTECTS = QuorumGuard.name
-"""If this guard denies a fault, the fault can still be suggested, as a step that expects the denial.
+"""The guard whose denials are worth demonstrating in a game day, because they show that a workload is protected.
 
-Such a step shows that the workload is protected. ``budget`` is the only other guard that may also deny it.
+A fault that this guard denies can still be suggested, as a step that expects to be denied. This does not apply if
+another guard, apart from ``budget``, denies the fault too.
 """
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")
@@ -78,7 +79,7 @@ RELATED = {
 
 
 class _Subject(Value):
-    """The workload to suggest a game day for, with its suitable steps, past faults and conformity findings."""
+    """The input for suggesting a game day: a workload, candidate steps, and its past faults and conformity findings."""
 
     workload: Target
     possible: Sequence[SuggestedStep]
@@ -87,7 +88,9 @@ class _Subject(Value):
 
 
 def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldown: object) -> Suggestion:
-    """Return up to five steps for the named workload, with ``cooldown`` between faults.
+    """Suggest a game day of up to five steps for the named workload.
+
+    ``cooldown`` is the ``safety.budget.cooldown`` setting, which determines the pauses between the faults.
 
     Raises:
         UsageError: the workload does not exist.
@@ -148,7 +151,10 @@ def _on_kubernetes(context: EngineContext, platform: Platform, name: str) -> _Su
 
 
 def _read_workload(context: EngineContext, platform: Platform, name: str) -> tuple[Target, Sequence[Finding]]:
-    """Return the workload with its facts, and its conformity findings."""
+    """Look up a workload by name, and check it against the conformity rules.
+
+    Return the workload, with ``Target.facts`` filled in, and the problems that the rules found.
+    """
     named = resolve(name, [target for kind in KINDS for target in platform.find(Selector(kind))], "this command")
     if isinstance(named, NamedScope):
         raise UsageError(f"{named.scope} has several workloads: specify one of them")
@@ -194,9 +200,10 @@ def _read_surroundings(platform: Platform, workload: Target) -> WorkloadContext:
 
 
 class _Answers(Value):
-    """The `simian why` result for each step, keyed by fault kind.
+    """Whether the guards would allow each candidate step, as `simian why` would report it.
 
-    ``monkeys`` holds the results for configured monkeys that have steady-state probes and could run a step.
+    ``answers`` holds the result for injecting each fault directly. ``monkeys`` holds the result for injecting it
+    through a configured monkey that has steady-state probes, if there is one. Both are keyed by fault kind.
     """
 
     answers: Mapping[str, MonkeyAnswer]
@@ -241,9 +248,10 @@ def _entry(monkeys: Monkeys, step: Step, scope: str) -> ConfiguredMonkey:
 
 
 def _choose(possible: Sequence[SuggestedStep], answers: _Answers) -> tuple[list[SuggestedStep], dict[str, str]]:
-    """Choose the steps that the guards allow, and those that would demonstrate a guard's protection.
+    """Choose the steps to suggest. Return them, and a mapping from each rejected fault kind to the reason.
 
-    Faults that any other guard denies are omitted. Also return the reason for each omission.
+    A step qualifies if the guards allow it. A step that the quorum guard denies may also be chosen, to demonstrate that
+    the workload is protected.
     """
     steps: list[SuggestedStep] = []
     others: list[SuggestedStep] = []

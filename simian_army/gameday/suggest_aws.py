@@ -14,7 +14,10 @@ from simian_army.gameday.suggested_steps import HOLD, SuggestedStep, find_readab
 from simian_army.platforms.aws.fis.template import DEFINITION, KIND, Template
 
 KINDS = ("load-balancer", "asg", "eks-cluster", "task", "instance", "database", "cache", KIND)
-"""The target kinds to search for. If several targets support a zonal shift, the first is used."""
+"""The kinds of AWS resource to search for by name.
+
+The order matters: if several matches support a zonal shift, the shift is suggested only for the first.
+"""
 
 ZONE_HOLD = timedelta(minutes=15)
 """How long a zonal shift lasts. It is long, because clients keep connections and cached addresses for minutes."""
@@ -84,7 +87,10 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
 
 
 def _any_member(target: Target) -> str:
-    """Return the name of the target's group, if it has one, as the target may be replaced before the game day."""
+    """Return the name by which a step should refer to this target: its group's name, or its own if it has no group.
+
+    The group is preferred because a single instance or task may be replaced before the game day runs.
+    """
     return group_names(target)[1] if target.group else str(target)
 
 

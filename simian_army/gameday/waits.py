@@ -48,10 +48,10 @@ class Waiter(Struct):
         return problem or self._lifted_halt()
 
     def _halt(self) -> Halt | None:
-        """Return the halt that blocks this game day, if any.
+        """Return the halt (emergency stop) that blocks this game day, if any.
 
-        Halts are checked here only if the game day is attended, or is paused until a user sends a command. A halt that
-        has been lifted still blocks the game day until a user sends the continue command.
+        Even after a halt is lifted, it blocks the game day until a user sends the continue command. An unattended game
+        day skips this check, unless it is already waiting for a user's command.
         """
         steps, day = self.steps, self.steps.day
         if day.dry_run or not (steps.is_attended or day.held_because):
@@ -92,7 +92,10 @@ class Waiter(Struct):
         return (FOR_TIME, Reason(Code.OTHER, f"a pause of {span(step.pause)}")) if step.pause else None
 
     def _end_of_pause(self) -> datetime:
-        """Return the time at which the pause ends, even if the pause began before the game day was interrupted."""
+        """Return the time at which the pause before the next step ends.
+
+        Resuming an interrupted game day does not restart the pause.
+        """
         day, before = self.steps.day, self.steps.day.next_step - 1
         if day.wait and day.wait.what == FOR_TIME:
             return day.wait.until

@@ -27,14 +27,14 @@ CHANCE = 0.001  # the probability of rejecting similar groups; low because there
 
 
 class Baseline(Value):
-    """A metric's normal behaviour, measured before the fault.
+    """A metric's normal behaviour, measured before the fault on both the affected and the unaffected members.
 
-    - ``length``: the number of samples that count as one independent sample.
-    - ``usual``: the unaffected members' median. ``usual_length``: like ``length``, but for the unaffected members'
-      values alone.
-    - ``problem``: why the affected and unaffected members cannot be compared on this metric; empty if they can.
-    - ``is_missing``: True if the problem is a lack of data.
-    - ``typical``: the difference between the groups without a fault. ``worst``: the unaffected members' worst value.
+    - ``typical``: the median difference between the two groups.
+    - ``usual``, ``worst``: the median and the worst value of the unaffected members.
+    - ``length``: how many consecutive differences must be averaged to get one statistically independent sample.
+    - ``usual_length``: the same number, for the values of the unaffected members.
+    - ``problem``: why the two groups cannot be compared on this metric; empty if they can.
+    - ``is_missing``: True if that problem is a lack of data.
     """
 
     length: int = 1
@@ -47,9 +47,10 @@ class Baseline(Value):
 
 
 def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules, needed: int = FEWEST) -> Baseline:
-    """Return a metric's baseline from samples before the fault, and any reason why the metric cannot be compared.
+    """Compute a metric's baseline from the samples taken before the fault.
 
-    The planned duration must be long enough for at least ``needed`` independent samples.
+    If the metric cannot be used for a comparison, ``Baseline.problem`` explains why. For example, the metric may vary
+    so slowly that the planned duration would give fewer than ``needed`` independent samples.
     """
     differences = [difference(metric, a, u) for a, u in zip(affected, unaffected, strict=False)]
     present = [value for value in differences if value is not None]

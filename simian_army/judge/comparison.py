@@ -1,4 +1,4 @@
-"""Compare the members that a fault affects with the rest of their group, during the fault and right after it."""
+"""Compare the pods or instances that a fault affects with the rest of their group, during and after the fault."""
 
 from __future__ import annotations
 
@@ -26,18 +26,22 @@ from simian_army.judge.recovery import Recovery
 from simian_army.results.measurements import JUDGE, Answer, ProbeConclusion, Sample, Stage, SteadyStateResult
 
 BEFORE = 60
-"""The number of samples before the fault that are used to check that the groups are comparable."""
+"""How many samples to read from before the fault, to check that affected and unaffected members behave alike."""
 
 RESULTS: dict[Verdict, SteadyStateResult] = {"pass": "held", "fail": "broken", "inconclusive": "inconclusive"}
 
 
 class ComparisonSettings(Value):
-    """The judge's settings for one monkey's faults. Calling the object returns the judge for one run.
+    """One monkey's settings for comparing the pods or instances that its faults affect with unaffected ones.
 
-    - ``metrics``: one for each query of the metrics source. ``every``: seconds between samples.
+    Call this object to create the comparison for a run.
+
+    - ``metrics``: the metrics to compare, one for each query in ``source``.
+    - ``every``: seconds between samples.
     - ``control``: the names of the unaffected members; if empty, the rest of the group is used.
-    - ``undecided``: the names of metrics without an explicit role. If such a metric's query returns several series,
-      each series counts towards the score, but none can cause the comparison to fail on its own.
+    - ``undecided``: the names of metrics whose ``role`` is not set in the configuration. If such a metric's query
+      returns several series, each series counts towards the score, but none can cause the comparison to fail on its
+      own.
     - ``recovery_limit``: seconds allowed for the members to return to their baseline.
     """
 
@@ -79,7 +83,7 @@ class RunComparison(Struct):
 
     - ``affected``: the names of the members that each fault affects, by target ID. ``group``: all members, by name.
     - ``until``: when the fault ended, as Unix time. ``resumed``: the start of the first sample after the fault.
-    - ``fine``, ``detail`` and ``score`` hold the latest result.
+    - ``fine``, ``detail``, ``score``: whether the latest check passed (None if unknown), its message and its score.
     """
 
     comparison: ComparisonSettings
@@ -102,9 +106,10 @@ class RunComparison(Struct):
         self.group |= {member.name for member in group}
 
     def add_sample(self, stage: Stage, targets: Sequence[Target]) -> Answer:
-        """Process the samples since the last call, and return whether the fault may continue.
+        """Read and evaluate the samples that have arrived since the last call.
 
-        After the fault, return whether the members are back at their baseline, and their grace period for recovery.
+        During the fault, the result indicates whether the fault may continue. After the fault, it indicates whether the
+        metrics are back to normal, and how long they may take to recover.
         """
         now = self.comparison.clock.now().timestamp()
         grace = None
@@ -172,7 +177,7 @@ class RunComparison(Struct):
         self.detail = "; ".join(problems) or "the groups are comparable"
 
     def _judge_harm(self, groups: Sequence[Members], now: float) -> None:
-        """Judge the new samples that were complete before the fault ended."""
+        """Check new samples for a regression, ignoring any that extend past the end of the fault."""
         end = min(now - self.reader.source.delay, self.until)
         for time, affected, unaffected in self.reader.read_new(groups, end):
             interim = self.judge.add_sample(affected, unaffected)

@@ -29,7 +29,7 @@ FALSE_FAILS = 0.005
 """The accepted probability that any of the metrics fails the comparison by chance."""
 
 CAUTION = 2.0
-"""The safety margin added to a metric's estimated autocorrelation, in standard errors."""
+"""How many standard errors to add to a metric's estimated autocorrelation, in case the estimate is too low."""
 
 ENDED, ENDED_SHARE = 4, 0.05
 """The minimum count and fraction of trailing samples that must be missing for a series to count as ended.
@@ -42,11 +42,13 @@ Pairs: TypeAlias = Sequence[tuple[float, float]]
 
 
 class MetricConclusion(Value):
-    """A metric's result, with its p-value in ``chance``.
+    """The final result for one metric, with the statistics behind it.
 
-    - ``is_past_fatal``: the whole confidence interval exceeds ``Metric.fatal``.
-    - ``has_too_few``: there are too few samples to compare.
-    - ``estimate``: a description of the difference, set only if the interval is too wide for a result.
+    - ``chance``: the p-value of the regression.
+    - ``is_past_fatal``: True if the whole confidence interval is above ``Metric.fatal``, the factor at which a single
+      metric fails the comparison.
+    - ``has_too_few``: True if there are too few samples to compare.
+    - ``estimate``: a description of the estimated difference, set only if the interval is too wide for a verdict.
     """
 
     result: MetricResult
@@ -158,10 +160,10 @@ def _chance_of_sign(differences: Sequence[float], limit: float) -> float:
 
 
 def _doubt(metric: Metric, pairs: Pairs, result: MetricResult) -> MetricConclusion:
-    """Return the conclusion for a metric that appears to have regressed, with its p-value.
+    """Retest a metric that appears to have regressed, and return its conclusion with a p-value.
 
-    Among many metrics, the one that looks worst often has its autocorrelation underestimated. The caller should
-    therefore pass ``pairs`` that are averaged over longer periods.
+    Pass ``pairs`` that are averaged over longer periods than in the first test. When there are many metrics, the worst
+    one often looks bad only because its autocorrelation was underestimated.
     """
     limit, differences = margin(metric), _differences(metric, pairs)
     busy = _busy(differences, pairs)

@@ -15,10 +15,10 @@ LONGEST = 12
 ALIKE_NEIGHBOURS = 0.25
 
 AMOUNT = "use an absolute threshold instead, such as 0.005"
-"""The advice given when a percentage is meaningless."""
+"""The advice to show when a percentage threshold cannot work, because a metric's values are zero or negative."""
 
 FROM_ZERO = math.exp(FURTHEST_RATIO) * 0.99
-"""Ratios above this value represent a division by 0."""
+"""A ratio above this value is treated as an increase from 0, whose true ratio would be infinite."""
 
 
 def is_number(value: float | None) -> bool:
@@ -123,7 +123,10 @@ def describe_change(metric: Metric, change: float, detail: str, allowed: float |
 
 
 def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
-    """Explain that a percentage cannot be used if the unaffected members are at 0 too often; empty otherwise."""
+    """Return a message if a percentage threshold does not suit this metric, or an empty string if it does.
+
+    A percentage does not suit the metric if the unaffected members often report 0 while the affected members do not.
+    """
     count = sum(bool(a) and u == 0 for a, u in zip(affected, unaffected, strict=False))
     if metric.absolute is not None or count * 4 <= len(affected):
         return ""
@@ -135,7 +138,10 @@ def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
 
 
 def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
-    """Describe the missing data, given that only ``present`` samples have both affected and unaffected values."""
+    """Explain why too few samples can be compared: data is missing, or values are negative.
+
+    ``present`` is the number of usable samples.
+    """
     measured = sum(is_number(a) and is_number(u) for a, u in zip(affected, unaffected, strict=False))
     if measured > present:
         samples = f"{measured - present} of {len(affected)} samples"

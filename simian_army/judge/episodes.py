@@ -21,16 +21,18 @@ This rules out a single spike, which spans four samples if ``rate(...[1m])`` is 
 """
 
 MIN_EXCESS = 60.0
-"""How far an episode must exceed the threshold, summed over its samples, in multiples of the threshold.
+"""How large a temporary regression (an episode) must be in total before it is reported.
 
-This minimum keeps occasional errors at low traffic from counting as an episode.
+The total is the number of samples multiplied by their excess over the metric's threshold, in multiples of that
+threshold. For example, 20 samples at 4 times the threshold give 20 * 3 = 60. This minimum filters out occasional errors
+at low traffic.
 """
 
 REFERENCE = 2.0
 """The CUSUM reference value, in multiples of the threshold: samples above it extend an episode."""
 
 MIN_PRIOR, MAX_PRIOR = 5.0, 15.0
-"""The bounds of the prior standard deviation, in multiples of the threshold."""
+"""The limits for the initial estimate (prior) of a metric's standard deviation, in multiples of its threshold."""
 
 PRIOR_SAMPLES = 8
 """The weight of the prior standard deviation, in samples. It keeps a short, quiet series from understating noise."""
@@ -42,13 +44,17 @@ This assumes an autocorrelation of 0.8, because an episode is too short to measu
 """
 
 CANDIDATES = 100
-"""The approximate number of independent episodes in two hours of samples, used as a Bonferroni correction."""
+"""The Bonferroni correction factor for searching many time ranges for a regression.
+
+Two hours of samples contain roughly this many independent ranges.
+"""
 
 
 def find_episode(differences: Sequence[float], margin: float, threshold: float) -> slice | None:
-    """Return the range of consecutive samples that clearly exceeds the margin, or None if there is none.
+    """Find a range of consecutive samples whose differences clearly exceed ``margin``. Return None if there is none.
 
-    Noise alone produces such a range in at most about 1 in ``threshold`` analyses.
+    ``threshold`` controls the false-positive rate. With 200, for example, noise alone produces a match in at most about
+    1 of 200 analyses.
     """
     largest = math.sqrt(FURTHEST) / 1e6  # keeps the sums of squares finite
     values = [max(-largest, min(largest, value / margin)) for value in differences]

@@ -47,7 +47,10 @@ def interval(differences: Sequence[float], margin: float, error: float = 0.01) -
 
 @lru_cache(maxsize=1024)
 def limit_rank(count: int, error: float) -> int:
-    """Return the rank of the Walsh average that is the confidence limit for this error rate, or 0 if there is none."""
+    """Return the position of the confidence limit among the sorted pairwise means (Walsh averages) of the samples.
+
+    Return 0 if ``count`` samples are too few to achieve the error rate ``error``.
+    """
     low, high = 0, count * (count + 1) // 2
     while low < high:
         middle = (low + high) // 2

@@ -1,4 +1,4 @@
-"""Compare affected with unaffected members, sample by sample.
+"""Compare the members (pods or instances) that a fault affects with unaffected ones, sample by sample.
 
 Each sample has two values per metric, in the order of the metrics: one for the affected members and one for the others.
 Both groups are measured at the same time, so common factors such as load cancel out. None or NaN means no data::
@@ -47,7 +47,7 @@ Counted: TypeAlias = Sequence[tuple[Metric, MetricResult]]
 
 
 class Judge:
-    """Compares the members of one group during one fault or release."""
+    """Decides whether a fault or release harms the pods or instances it affects, by comparing them with the rest."""
 
     def __init__(self, metrics: Sequence[Metric], rules: Rules | None = None) -> None:
         self.metrics = tuple(metrics)
@@ -81,7 +81,10 @@ class Judge:
         return reasons
 
     def learn(self, affected: Sequence[Series], unaffected: Sequence[Series]) -> None:
-        """Estimate the autocorrelation from the series being judged, if there are no samples from before the fault."""
+        """Estimate each metric's autocorrelation from the same samples that will be judged.
+
+        Use this instead of ``check_before`` if there are no samples from before the fault.
+        """
         for track, a, u in zip(self._tracks, affected, unaffected, strict=True):
             differences = [difference(track.metric, *pair) for pair in zip(a, u, strict=True)]
             track.start(Baseline(independent_length(differences)))
@@ -129,7 +132,7 @@ class Judge:
         return Recovery(None, worst.evidence >= self._recovery_threshold, is_silent, worst.reason())
 
     def samples_to_recover(self) -> int:
-        """Return how many samples are needed after the fault to prove that the members did not recover."""
+        """Return how many samples must be taken after the fault before a failure to recover can be detected."""
         length = max((track.baseline.length for track in self._deciding if track.baseline), default=1)
         return length * samples_needed(self._recovery_threshold)
 
@@ -138,9 +141,9 @@ class Judge:
         return max(len(self._recoveries or self._deciding), 1) / self.rules.false_stops
 
     def evidence(self) -> list[float]:
-        """Return each metric's E-value so far.
+        """Return the evidence of harm so far for each metric, as an E-value: the larger, the stronger the evidence.
 
-        The fault is stopped if the E-value of a metric that can fail the comparison on its own reaches ``threshold``.
+        The fault is stopped when a metric with the role ``guard`` reaches ``threshold``.
         """
         return [track.evidence for track in self._tracks]
 

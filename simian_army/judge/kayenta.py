@@ -23,8 +23,9 @@ Label: TypeAlias = Literal["Pass", "High", "Low", "Nodata", "NodataFailMetric"]
 class Options(Value):
     """The settings of a metric, with the same names and defaults as in Kayenta's canary configuration.
 
-    The effect size is the ratio of the means, or the probability that an experiment value exceeds a control value
-    (``cles``). The metric fails only if the effect size reaches ``allowed_increase`` or falls to ``allowed_decrease``.
+    ``effect`` selects how the effect size is measured: ``meanRatio`` is the ratio of the means, and ``cles`` is the
+    probability that an experiment value exceeds a control value. The metric fails only if the effect size reaches
+    ``allowed_increase`` or falls to ``allowed_decrease``.
     """
 
     direction: Literal["increase", "decrease", "either"] = "either"
@@ -77,7 +78,11 @@ def classify(control: Series, experiment: Series, options: Options) -> Classific
 
 
 def shift(x: Sequence[float], y: Sequence[float], confidence: float) -> tuple[float, float, float]:
-    """Estimate the shift from ``y`` to ``x``: the lower limit, the median of all differences, and the upper limit."""
+    """Estimate how much larger the values in ``x`` are than those in ``y``.
+
+    Return ``(lower confidence limit, estimate, upper confidence limit)``. The estimate is the median of all pairwise
+    differences.
+    """
     differences = sorted([a - b for a in x for b in y])
     size, total = len(differences), len(x) + len(y)
     ties = sum(count**3 - count for group in (x, y) for count in Counter(group).values())
@@ -133,9 +138,9 @@ def judge_series(
 
     Kayenta's verdict "marginal" becomes ``inconclusive``.
 
-    A metric with the role ``guard`` is critical, and a required metric must have data. ``ratio`` is the allowed
-    increase. The metrics listed in ``preset`` use Kayenta's default ``Options``: any significant change counts, in
-    either direction.
+    Each ``Metric`` is translated to Kayenta's options: the role ``guard`` becomes ``critical``, ``required`` becomes
+    ``must_have_data``, and ``ratio`` sets the allowed increase. The metrics listed in ``preset`` use Kayenta's default
+    ``Options``: any significant change counts, in either direction.
     """
     rules = rules or Rules()
     found = [

@@ -1,4 +1,7 @@
-"""Store the conclusive results of a named comparison, and add the regressions of earlier releases to each result."""
+"""Store the pass and fail verdicts of a release comparison that is defined in simian.yaml.
+
+Each new verdict then also takes into account the regressions that have built up over earlier releases.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +23,9 @@ KEEP_AGAIN = timedelta(minutes=5)
 
 
 class KeptAnswers(Value):
-    """Records the verdicts of the comparison ``name`` in its release history.
+    """Stores the verdicts of a release comparison, so that regressions can be added up across releases.
 
-    ``open_store`` opens a history by name.
+    ``name`` is the comparison's name in simian.yaml. ``open_store`` is a function that opens a release history by name.
     """
 
     name: str
@@ -30,7 +33,9 @@ class KeptAnswers(Value):
     clock: Clock
 
     def add(self, compared: Compared, rules: Rules, began: float, namespace: str = "") -> Compared:
-        """Store a conclusive result, and return it updated with the cumulative regressions since the baseline.
+        """Store a pass or fail result, and return a copy that includes the regressions from earlier releases.
+
+        Regressions are added up from the baseline release onwards. An inconclusive result is returned unchanged.
 
         ``began`` is the Unix time at which the new release started.
 
@@ -57,7 +62,9 @@ class KeptAnswers(Value):
         return replace(compared, judgement=totals.judgement, losses=totals.losses)
 
     def accept(self, releases: Releases, namespace: str = "") -> str:
-        """Make the old release the baseline, and return its name in the history.
+        """Make the older of the two ``releases`` the baseline from which future regressions are added up.
+
+        Return the name under which that release is stored in the history.
 
         Raises:
             UsageError: the release is not in the history.

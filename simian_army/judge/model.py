@@ -29,15 +29,14 @@ FATAL = 3.0
 class Metric(Value):
     """A quantity, such as latency, that is compared between the pods or instances that a fault affects and the rest.
 
-    - ``role``: ``guard`` makes it a deciding metric, which can end the fault early and fail the comparison on its own.
-      This role is unrelated to the safety guards. A ``scored`` metric counts towards the score, and an ``info`` metric
-      is only reported.
-    - ``worse``: the direction of a regression.
+    - ``role``: a ``guard`` metric can end the fault early and fail the comparison on its own. This role is unrelated to
+      the safety guards. A ``scored`` metric counts towards the score, and an ``info`` metric is only reported.
+    - ``worse``: whether higher or lower values are worse.
     - ``ratio``: the relative threshold; for example, 1.1 allows a 10 % increase.
     - ``absolute``: a threshold in the metric's own unit, which replaces ``ratio``. Metrics that are often 0, such as an
       error rate, need one, because a percentage of 0 is undefined.
     - ``fatal``: if the metric is clearly this many times worse, the comparison fails regardless of the other metrics.
-    - ``limit``: a deciding metric stops the fault if affected members exceed this value in two consecutive samples.
+    - ``limit``: a ``guard`` metric stops the fault if affected members exceed this value in two consecutive samples.
     - ``group``: the metrics in a group share the group's weight in the score, so that 50 CPU metrics do not outvote one
       SLO.
     - ``required``: if True, missing data lowers the score. Optional metrics are skipped if they have no data before the
@@ -76,13 +75,13 @@ class Rules(Value):
     """The thresholds at which a comparison stops, passes and fails. The defaults suit most cases.
 
     - ``planned``: the number of samples in the complete comparison.
-    - ``false_stops``: the maximum probability of wrongly stopping a harmless fault, over all deciding metrics and
-      samples.
+    - ``false_stops``: the maximum probability of wrongly stopping a harmless fault, across all samples and all metrics
+      with the role ``guard``.
     - ``pass_score``, ``fail_score``: thresholds from 0 to 100. A score between them gives the verdict
       ``inconclusive``. An interim score below ``fail_score`` stops the fault.
     - ``coverage``: the fraction of metrics that must have a result for the comparison to pass. The same fraction of
       samples must have data.
-    - ``gap``: the fault is stopped if a deciding metric has no data for this many consecutive samples.
+    - ``gap``: the fault is stopped if a ``guard`` metric has no data for this many consecutive samples.
     - ``weights``: the weight of each metric group in the score; the default is 1.
     """
 
@@ -128,8 +127,8 @@ class MetricResult(Value):
     - ``is_fatal``: the regression is large enough to fail the comparison on its own.
     - ``samples``: the number of samples compared. Each is the mean of ``length`` measurements, to reduce
       autocorrelation.
-    - ``affected``, ``unaffected``: the measurements over time, only for metrics that are deciding or have regressed.
-      None means no data.
+    - ``affected``, ``unaffected``: the measurements over time. They are included only if the metric has regressed or
+      can fail the comparison on its own. None means no data.
     - ``evidence``: the statistical evidence of harm (an E-value) after each measurement. 1 is neutral, and reaching
       ``Judgement.threshold`` ends the fault. Values are None before and after the fault, and the sequence is empty when
       releases are compared.
@@ -166,7 +165,7 @@ class Judgement(Value):
 
     - ``start``: the Unix time of each metric's first measurement. ``every``: the seconds between measurements, which
       cover the time before, during and after the fault.
-    - ``threshold``: the ``evidence`` at which a deciding metric ends the fault.
+    - ``threshold``: the fault is stopped when the ``evidence`` of a metric with the role ``guard`` reaches this value.
     - ``omitted``: the number of metrics left out of ``metrics``, because they passed or others were worse.
     - ``recovered``: how many seconds the affected members took to return to their baseline; None if they did not return
       or the time is unknown. ``recovery`` describes the recovery in words, unless ``reason`` already does.

@@ -25,7 +25,10 @@ from simian_army.judge.repeated_looks import judge_so_far
 from simian_army.judge.two_releases import Compared
 
 MOST_METRICS = 1000
-"""The maximum number of series in a named comparison. With more, the calling rollout tool would time out."""
+"""The maximum number of time series in one comparison.
+
+With more, the rollout tool that requested the verdict would time out.
+"""
 
 GAP = 4
 """A release has ended once this many consecutive samples have no data. Any later data is treated as a new release."""
@@ -34,10 +37,11 @@ _STRING = r'"(?:\\.|[^"\\])*"?'  # an unclosed string also matches, which keeps 
 
 
 class ComparisonRequest(Value):
-    """The releases to compare, and the start times (Unix time) of the periods to compare.
+    """A request to compare two releases during a rollout.
 
-    All samples since the rollout attempt started (``attempt_began``) can make the new release fail, but only those
-    since the current rollout step started (``step_began``) count towards a pass.
+    ``attempt_began`` is the Unix time at which this rollout attempt started, and ``step_began`` is when its current
+    step started. The new release can fail on samples from the whole attempt, but only samples from the current step
+    count towards a pass.
     """
 
     releases: Releases
@@ -61,11 +65,13 @@ class _Samples(Value):
 
 
 class NamedComparison(Value):
-    """Compares releases using ``settings``, whose rules set the number of samples needed to pass.
+    """A comparison of a new release with an old one, as defined under a name in simian.yaml.
 
-    Times are in seconds: ``last`` is the longest window to read, ``warm_up`` is the period to ignore at the start of a
-    release or step, and ``timeout`` limits each request. ``kept`` stores earlier results; if it is None, small
-    regressions are not added up across releases.
+    - ``settings``: the metrics and rules, including the number of samples needed to pass.
+    - ``last``: how many seconds of recent data to read, at most.
+    - ``warm_up``: how many seconds to ignore at the start of a release or rollout step.
+    - ``timeout``: the time limit for each request, in seconds.
+    - ``kept``: the store for earlier results. If it is None, small regressions are not added up across releases.
     """
 
     name: str
@@ -146,8 +152,9 @@ class NamedComparison(Value):
     def _running(self, found: Sequence[ByLabels], count: int) -> list[bool]:
         """Return, for each sample, whether the release was running.
 
-        Any non-zero value shows that the release was running. Without one, the release counts as running only if every
-        query that depends on the release has a value.
+        Any non-zero value shows that the release was running. A zero could come from a fallback such as
+        ``or vector(0)``. If there are only zeros, the release therefore counts as running only if the queries without a
+        fallback all have data.
         """
         witnesses = [found[number] for number in self._witnesses()]
 

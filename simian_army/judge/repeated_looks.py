@@ -1,9 +1,9 @@
 """Compare two releases as their samples arrive, for a caller that polls until the result is conclusive.
 
 A confidence interval that is checked once is right 99 times out of 100, but repeated checks inflate the false-positive
-rate. Each metric is therefore judged by an E-value, which reaches 1/p by chance in at most a fraction p of releases,
-however often it is checked. The E-value is the t-statistic mixed over effect sizes (Lai 1976; one-sided as in Wang and
-Ramdas 2024).
+rate. Each metric is therefore judged by an E-value, a measure of evidence that stays valid however often it is checked.
+For example, it reaches 100 by chance in at most 1 of 100 releases. The E-value is the t-statistic mixed over effect
+sizes (Lai 1976; one-sided as in Wang and Ramdas 2024).
 
 A regression that affects only some of the samples is detected by ``episodes.py``.
 

@@ -13,10 +13,12 @@ from simian_army.judge.model import Metric, MetricResult, MetricStatus, Rules
 
 
 class Track:
-    """One metric's samples and its evidence of harm so far. Without a ``baseline``, each sample counts as independent.
+    """Collects one metric's samples, and tracks the statistical evidence that the metric has regressed.
 
-    - ``without_data``, ``past_limit``: how many of the latest samples in a row have no data, or exceed the limit.
-    - ``harm``: why the metric has already failed; empty if it has not, in which case the final test decides.
+    - ``baseline``: the metric's behaviour before the fault. If it is None, samples are assumed to be independent.
+    - ``without_data``: for how many consecutive samples the metric has had no data.
+    - ``past_limit``: for how many consecutive samples the metric has exceeded its hard limit.
+    - ``harm``: the reason, if the metric has already failed. If it is empty, a final test over all samples decides.
     """
 
     def __init__(self, metric: Metric) -> None:

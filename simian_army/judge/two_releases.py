@@ -24,13 +24,18 @@ USUAL = Allowance()
 """The default threshold, which allows a 10 % increase."""
 
 NOTHING = "nothing"
-"""Shown as the allowed change for metrics that use Kayenta's presets, where any significant regression counts."""
+"""The text shown in place of a threshold for a metric that uses Kayenta's default settings.
+
+Those settings do not allow any statistically significant regression.
+"""
 
 FEW = 4
-"""With up to this many metrics, one failing metric fails the release, and one inconclusive metric prevents a pass.
+"""If a comparison has at most this many metrics, all of them must pass for the release to pass.
 
-This strict rule does not scale: it passes 83 % of harmless releases with one metric, 52 % with 4, and only 15 % with
-10. With 5 or more metrics, one in 5 may therefore be inconclusive, which passes 84 % with 5 metrics and 80 % with 10.
+One failing metric then fails the release, and one inconclusive metric prevents a pass. That would be too strict for
+more metrics: a harmless release passes 83 % of the time with one metric, 52 % with 4, and only 15 % with 10. Larger
+comparisons therefore allow one metric in 5 to be inconclusive, which gives pass rates of 84 % with 5 metrics and 80 %
+with 10.
 """
 
 

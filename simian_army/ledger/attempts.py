@@ -18,7 +18,7 @@ from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_
 from simian_army.ledger.rows import from_row, read_attempt_data, to_phase, to_timestamp
 
 MOST_KEPT = 5_000
-"""Faults that guards no longer need are not evicted until the cache exceeds this size. Each takes about 0.5 kB."""
+"""The number of cached faults above which old ones may be evicted. Each fault takes about 0.5 kB of memory."""
 
 _PAGE = 500  # rows per batch
 
@@ -52,11 +52,11 @@ _new_attempt = constructor(Attempt)
 class FaultHistory(Struct):
     """Reads faults from the ledger and caches them, because the guards query the history before every new fault.
 
-    Only new and previously active faults are read again, because the rows of ended faults never change.
+    A fault never changes once it has ended, so each update reads only the new faults and those that were still active.
 
     - ``faults``: the active faults and those that began at or after ``since``, keyed by the row number of their
       INTENDED event. The ledger has been read up to row ``last``.
-    - ``shared``: interned values, keyed by their text.
+    - ``shared``: a single copy of each value that faults have in common, such as a group name, to save memory.
     """
 
     faults: dict[int, Attempt] = field(default_factory=dict)
@@ -155,9 +155,10 @@ def _find_stuck_since(connection: Connection) -> Mapping[FaultKey, datetime]:
 
 
 def find_halt(connection: Connection) -> Halt | None:
-    """Return the halt that is set in the ledger, or None if there is none or it was lifted.
+    """Return the halt (emergency stop) that is currently set in the ledger, or None.
 
-    Events with a ``name`` are ignored, because they record halts that were set elsewhere, such as in a ConfigMap.
+    The ledger also records halts that were set elsewhere, such as in a ConfigMap. Those events have a ``name``, and are
+    ignored here.
     """
     row = connection.row(_LATEST_HALT)
     if row is None or row["phase"] != Phase.HALTED:

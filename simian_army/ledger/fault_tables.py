@@ -133,9 +133,10 @@ def update_stopped_groups(connection: Connection, step: FaultStep) -> None:
 
 
 def stopped_groups(connection: Connection) -> list[tuple[Row, StoppedGroup]]:
-    """Return the failed faults that block further faults on their groups, oldest first, each with its outcome.
+    """Return the groups that are blocked because a fault had a failed outcome, oldest fault first.
 
-    Each fault is represented by the row of its INTENDED event, or of its JUDGED event if there is no INTENDED event.
+    Each item is a pair of the fault's ledger row and the details of the failure. The row is the fault's INTENDED event,
+    or its JUDGED event if it has no INTENDED event.
     """
     pairs = {(row["seq"], row["judged"]) for row in connection.rows("SELECT * FROM lines WHERE judged <> 0")}
     if not pairs:
@@ -159,10 +160,10 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 
 
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
-    """Return an upper bound for the row number of this monkey's latest failed outcome, or 0 if it has none.
+    """Return a ledger row number at or after the latest failed outcome of the monkey ``entry``, or 0 if it has none.
 
-    Each failure is either still in the outcomes table, or has been cleared by `simian analyse`. For a cleared failure,
-    the row of the analysis is used, because it always comes after the failure.
+    The number is only an upper bound, because `simian analyse` removes failures from the outcomes table. For those
+    failures, the row of the analysis is used, which always comes later.
     """
     return max(connection.value(query, entry=entry) or 0 for query in (_LAST_STOP, _LAST_ANALYSIS))
 

@@ -63,11 +63,13 @@ SELECT events.*, (
 
 
 def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tuple[AuditEvent, IntentData]]:
-    """Yield the latest JUDGED event for each group, fault kind, outcome and cluster, oldest first.
+    """Yield the latest JUDGED event for each combination of group, fault kind, outcome and cluster, oldest first.
 
-    This includes groups that a fault affected without targeting them. The result may also contain superseded events,
-    so callers must let later events override earlier ones. Each event comes with the workloads and the location from
-    its fault's INTENDED event. Dry runs, and outcomes without a fault, are omitted.
+    Each event is paired with data from the fault's INTENDED event: which workloads were tested, and where. Groups that
+    a fault affected indirectly are included. Dry runs, and outcomes that belong to no fault, are not. Some older events
+    may be yielded too, so callers must let later events override earlier ones.
+
+    ``embedded`` selects events from embedded platforms, such as the demo's, instead of real ones.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -78,9 +80,10 @@ def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tupl
 
 
 def find_latest_tests(database: Database, *, embedded: bool) -> Iterator[AuditEvent]:
-    """Yield the latest TESTED event for each workload, cluster, test and finding, oldest first.
+    """Yield the latest TESTED event for each combination of workload, cluster, test and finding, oldest first.
 
-    Earlier events are superseded by these, so omitting them does not change the test results or the open weaknesses.
+    These events are enough to work out the current test results and open weaknesses. ``embedded`` selects events from
+    embedded platforms, such as the demo's, instead of real ones.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -42,10 +42,13 @@ from simian_army.ledger.url import parse_url
 from simian_army.ledger.verify import find_problems
 
 DEFAULT_LOOK_BACK = timedelta(days=8)
-"""How much fault history ``reserve`` passes to the guards by default, when it rechecks a new fault."""
+"""How far back ``reserve`` reads past faults by default. The guards check each new fault against this history."""
 _PAGE = 500  # rows, or targets, per batch
 _SEARCHED_AT_ONCE = 50_000
-"""The number of rows that one unindexed search covers. PostgreSQL scans this many well within the timeout."""
+"""The maximum number of rows to scan in one query that cannot use an index.
+
+The limit keeps each query well below the timeout on PostgreSQL.
+"""
 _MAX_SEQ = 2**63 - 1
 _MOST_SELECTIVE_FIRST = ("run", "target", "phase", "entry")
 _NEWEST_ROW = "SELECT * FROM events ORDER BY seq DESC LIMIT 1"
@@ -304,17 +307,17 @@ class SqlLedger(Struct):
         return [from_row(row) for row in sorted(rows, key=itemgetter("seq"))]
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
-        """Return the JUDGED events of a monkey's runs that were judged within a range of ledger rows.
+        """Return the outcomes (JUDGED events) of the runs of the monkey named ``entry``.
 
-        The range excludes row ``after`` and includes row ``to``. If a run has any JUDGED event in the range, all of its
-        JUDGED events are returned.
+        A run is included if it has an outcome in a ledger row with ``after < seq <= to``. All outcomes of such a run
+        are returned, even those outside that range.
         """
         with self.database.read() as connection:
             rows = connection.rows(_OUTCOMES, entry=entry, after=after, to=_MAX_SEQ if to is None else to)
         return [from_row(row) for row in rows]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a row number after which this monkey has no faults with a failed outcome; 0 if it never had any."""
+        """Return a ledger row number at or after this monkey's latest failed outcome, or 0 if it has never had one."""
         with self.database.read() as connection:
             return find_last_bad_outcome(connection, entry)
 
@@ -350,10 +353,10 @@ class SqlLedger(Struct):
             return connection.value(query, since=to_timestamp(since)) or 0
 
     def start_of_runs(self, since: datetime) -> int:
-        """Return a row number that precedes every event of the runs that were active at or after this time.
+        """Return the row number after which to read in order to get all events of the runs active since ``since``.
 
-        Return 0 if there have been too many events since that time, because scanning all rows is then faster than
-        finding the runs' earliest event.
+        A run may have started before ``since``, so the row can be older than that. If there are very many events after
+        ``since``, return 0, because reading the whole ledger is then faster than searching for the right row.
         """
         first, newest = self.first_seq(since), self.last_seq()
         if not first or newest - first > _SEARCHED_AT_ONCE:
@@ -481,7 +484,7 @@ def _default_head(database: Database) -> Path:
 
 
 def _without_index(columns: Iterable[str], since: datetime | None) -> list[str]:
-    """Return SQL conditions that use no index, and so only filter the rows that another condition finds.
+    """Return SQL conditions that filter on these columns, but leave the index lookup to another condition.
 
     SQLite does not know which index is the most selective, and may choose the wrong one. Wrapping a column in an
     expression prevents SQLite from using that column's index.

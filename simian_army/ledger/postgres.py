@@ -33,7 +33,7 @@ from simian_army.ledger.database import Connection, Database, Row
 from simian_army.ledger.url import DatabaseUrl
 
 TIMEOUT = 4.5
-"""The timeout of a call in seconds, and the longest allowed pause during a bulk read."""
+"""The timeout for a database call, in seconds. A bulk read times out only if the server is silent for this long."""
 
 _CHECK_INTERVAL = 0.1  # seconds between two checks of the time limit while the server is silent
 _CONNECT_OPTIONS = {

@@ -91,7 +91,9 @@ def from_row(row: Row) -> AuditEvent:
 
 
 def read_attempt_data(row: Row) -> tuple[datetime, IntentData]:
-    """Return a row's timestamp, and only the fields of its data that ``AttemptKeys`` lists.
+    """Return an event row's timestamp, and the part of its data that is needed to build an ``Attempt``.
+
+    For speed, only the keys in ``AttemptKeys`` are decoded.
 
     Raises:
         LedgerError: the row was tampered with and is unreadable.
@@ -103,7 +105,9 @@ def read_attempt_data(row: Row) -> tuple[datetime, IntentData]:
 
 
 def read_subject_data(row: Row, column: str) -> IntentData:
-    """Return the fields in ``SubjectKeys`` from a column that holds the data of an INTENDED event.
+    """Return what a fault tested and where, by decoding only the ``SubjectKeys`` of its INTENDED event.
+
+    ``row[column]`` must hold that event's JSON data.
 
     Raises:
         LedgerError: the row was tampered with and is unreadable.

@@ -24,9 +24,10 @@ _UNREADABLE = (ValueError, TypeError, KeyError, RecursionError, LedgerError)
 
 
 class FileSpool(Value):
-    """A JSON Lines file with one event per line, signed with the fleet key. Several processes may share it.
+    """Buffers events in a JSON Lines file while the ledger is unavailable. Several processes may share the file.
 
-    A damaged line does not block the others: it is reported as a STUCK event and saved in ``PATH.damaged``.
+    Each line holds one event, signed with the fleet key. A damaged line is reported as a STUCK event and saved in
+    ``PATH.damaged``, and the remaining lines are still read.
     """
 
     path: Path

@@ -42,7 +42,7 @@ class OncePerEvent(Struct):
 
 
 class NotifyingSpool(Value):
-    """A spool that forwards events as soon as they are spooled, without waiting for them to reach the ledger."""
+    """Wraps the spool, which buffers events during a ledger outage, so that listeners receive them immediately."""
 
     spool: Spool
     listeners: Sequence[Listener]

@@ -1,4 +1,7 @@
-"""Count the findings of each read-only monkey's latest run, for the metrics."""
+"""Count the problems that read-only monkeys, such as conformity, found in their latest runs.
+
+The counts are exported as Prometheus metrics.
+"""
 
 from __future__ import annotations
 
@@ -49,10 +52,10 @@ class FindingCounts(Struct):
 
 
 def _scope_of(target: TargetRow) -> str:
-    """Return the scope of an event's target, whose name is ``KIND SCOPE/NAME``.
+    """Extract the namespace, or the AWS account and region, from a target name of the form ``KIND SCOPE/NAME``.
 
-    On ECS, ``NAME`` begins with the cluster name, which is not part of the scope. If an Auto Scaling group's name
-    contains a slash, the scope includes the part before the last slash, so that existing metric labels do not change.
+    ``NAME`` may contain slashes too. On ECS it begins with the cluster name, which is left out of the result. For an
+    Auto Scaling group, the result extends to the last slash, so that existing metric labels do not change.
     """
     parts = target.name.partition(" ")[2].split("/")
     is_account_and_region = target.platform == "aws" and target.kind != "asg"

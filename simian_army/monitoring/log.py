@@ -99,7 +99,7 @@ def denials_text(event: AuditEvent) -> str:
 
 
 def _denials_by_guard(data: SummaryData) -> list[str]:
-    """Return one line per guard, giving the number of selected targets that it denied and its first reason."""
+    """Summarise a run's denials in one line per guard: how many targets the guard denied, and the first example."""
     denials = [(verdict.guard, f"{selected.name}: {verdict.reason}") for selected, verdict in data.denials()]
     first = dict(reversed(denials))
     counts = Counter(guard for guard, _ in denials).most_common()

@@ -262,7 +262,8 @@ class _WithoutCreationTimes(Collector):
 def _count_denials(event: AuditEvent) -> Mapping[str, float]:
     """Return the number of targets that each guard denied.
 
-    A FIRED event reports the denials among a run's candidates, and a DENIED event those among its selected targets.
+    Guards deny targets at two stages. A FIRED event counts the candidates that were ruled out before the run chose its
+    targets, and a DENIED event lists the targets that were chosen and then denied.
     """
     counts = Count[str]()
     if event.phase is Phase.FIRED:

@@ -78,8 +78,8 @@ class ZoneOutage(KubernetesFault):
     def blast_radius(self, fault: Fault) -> Sequence[Selector] | None:
         """The other nodes of the zone, and every pod on any node in the zone.
 
-        After ``prepare``, only the nodes to be cordoned count, because a node that joins the zone later is not
-        affected.
+        Once ``prepare`` has chosen the nodes to cordon, only those are included. A node that joins the zone later is
+        not affected.
         """
         zone = fault.target.labels.get(ZONE_LABEL)
         if not zone:

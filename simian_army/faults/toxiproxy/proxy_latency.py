@@ -19,7 +19,7 @@ from simian_army.core.ports.toxiproxy import (
 from simian_army.core.values import Value
 
 OURS = "simian-"
-"""The name prefix of all toxics that Simian Army adds, in any fleet."""
+"""The name prefix of the toxics that Simian Army adds. All installations use the same prefix."""
 
 _NOT_THERE, _REMOVED = "nothing to undo: the proxy has no toxics from this run", "toxics removed (verified)"
 _TOLERANCE = 1e-6  # the server stores a toxicity in 32 bits
@@ -128,7 +128,10 @@ def _describe(toxic: Json) -> str:
 
 
 def _proof(fault: Fault, result: str, proxy: Json | None) -> Evidence:
-    """Return the evidence for a revert, including the proxy's current state. ``proxy`` is None if it was deleted."""
+    """Describe a completed revert, including the proxy's remaining toxics and whether the proxy is enabled.
+
+    ``proxy`` is None if the proxy was deleted.
+    """
     if proxy is None:
         return _gone(fault)
     facts = {"toxics": _names(proxy), "enabled": proxy["enabled"]}

@@ -30,9 +30,9 @@ from simian_army.scheduler.fire_times import upcoming
 
 LIST_EVERY, LIST_AT_LEAST_EVERY = 2.0, 60.0
 IDLE_SHARE = 50
-"""Throttles list requests: the interval between them is this multiple of the time that one takes.
+"""Limits how often GameDay objects are listed: the controller waits this many times as long as a listing takes.
 
-The interval is clamped to between ``LIST_EVERY`` and ``LIST_AT_LEAST_EVERY`` seconds.
+The wait is at least ``LIST_EVERY`` and at most ``LIST_AT_LEAST_EVERY`` seconds.
 """
 
 ROUND = 0.5
@@ -220,11 +220,18 @@ class Controller(Struct):
             self._known = {uid: known for uid, known in self._known.items() if uid in turns}
 
     def _is_ours(self, obj: GameDayObject) -> bool:
-        """Return True if the spec names this fleet, or if it names no fleet and no other fleet wrote the status."""
+        """Return whether this fleet is responsible for a GameDay object.
+
+        The object belongs to the fleet named in its spec, or else to the one named in its status. If neither names a
+        fleet, any fleet may claim it.
+        """
         return (obj.spec.get("fleet") or obj.status.get("fleet") or self.context.fleet) == self.context.fleet
 
     def _look_at(self, obj: GameDayObject, *, may_start: bool = True) -> None:
-        """Update an object's status and start any due game day, unless one is running for its current generation."""
+        """Reconcile one GameDay object: update its status, and start its game day if that is due.
+
+        Do nothing if a game day is already running for the object's current generation.
+        """
         running, last = self.days.running.get(obj.namespace), self.days.starts.latest(obj)
         if running and (running.obj.uid, running.obj.generation) == (obj.uid, obj.generation):
             return
@@ -286,7 +293,10 @@ class Controller(Struct):
         return ""
 
     def _write(self, obj: GameDayObject, status: Status, before: Status, *, always: bool = False) -> None:
-        """Fill in the remaining status fields, and write the status if it has changed or ``always`` is set."""
+        """Write a GameDay object's status if it has changed, or unconditionally if ``always`` is set.
+
+        Common fields, such as the observed generation, the fleet and the conditions, are filled in first.
+        """
         order = status.order or before.order
         if _is_new_order(obj, before) and not status.order:
             usual = "Done: no game day will run while the `stop` command is set." if is_held_back(obj) else NOT_NOW

@@ -144,7 +144,9 @@ class Days(Struct):
 
 
 def entry_in(monkeys: Monkeys, namespace: str, step: Step) -> ConfiguredMonkey:
-    """Return a step's monkey, confined to a namespace. The engine denies faults that affect anything outside it.
+    """Return the monkey that runs a step, restricted to one namespace.
+
+    The engine denies any of this monkey's faults that would affect something outside the namespace.
 
     Raises:
         UsageError: see ``entry_for_step``.

@@ -92,7 +92,7 @@ def step_message(state: str, run: RunRecord) -> str:
 
 
 def is_dry_step(state: str, run: RunRecord) -> bool:
-    """Return True if the step was a dry run, which only showed what its monkey would inject."""
+    """Return True if the step ran in dry-run mode, so that its faults were reported but not injected."""
     return bool(run.would_be_injected) and state != INJECTED
 
 

@@ -32,22 +32,27 @@ class StartOrder(Value):
 
     @classmethod
     def after(cls, obj: GameDayObject, last_start: str) -> StartOrder:
-        """Return an object's start token. ``last_start`` identifies its latest start."""
+        """Return the token that the next start command for this GameDay object must include.
+
+        ``last_start`` identifies the previous start, so that the token is different each time.
+        """
         return cls(sha256(f"{obj.uid}/{obj.generation}/{last_start}".encode()).hexdigest()[:10])
 
     def first_step(self, obj: GameDayObject, usual: int, count: int) -> int:
-        """Return the first step requested by the object's annotation; 0 if the annotation is not a valid start command.
+        """Parse the start command in the object's annotation, and return the number of the step to start at.
 
-        ``usual`` is the spec's first step, and ``count`` is the number of steps.
+        A plain ``start`` begins at step ``usual``, and ``from-2`` begins at step 2. Return 0 if there is no valid start
+        command, or if the step number exceeds ``count``, the number of steps.
         """
         word, _, token = obj.order.partition("/")
         number = usual if word == START else whole_number(word.removeprefix(FROM)) if word.startswith(FROM) else 0
         return number if number and number <= count and token == self.token else 0
 
     def commands(self, obj: GameDayObject, unfinished: int) -> dict[str, str]:
-        """Return the kubectl commands that start a game day.
+        """Return the kubectl command lines that a user can run to start the game day, keyed by command name.
 
-        One command starts at the spec's first step. If ``unfinished`` is not 0, a second starts at step ``unfinished``.
+        ``start`` begins at the spec's first step. If an earlier game day did not finish, pass the number of its first
+        unfinished step as ``unfinished`` to add a command that begins there. Otherwise pass 0.
         """
         words = [START, *([f"{FROM}{unfinished}"] if unfinished else [])]
         return {word: _command(obj, f"{word}/{self.token}") for word in words}

@@ -18,7 +18,10 @@ from simian_army.platforms.kubernetes.game_days import GameDayObject
 from simian_army.scheduler.fire_times import Schedule
 
 APPLIED = "applied"
-"""Identifies a start that was triggered by applying the GameDay object. This happens at most once per generation."""
+"""The trigger that is recorded when a game day starts because its GameDay object was created or updated.
+
+This happens at most once for each generation of the object.
+"""
 
 LATE = timedelta(minutes=2)
 """A scheduled run is skipped if it cannot start within this time."""
@@ -57,11 +60,11 @@ class Outlook(Value):
 
 
 def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Status, now: datetime) -> Outlook:
-    """Return the object's next action.
+    """Work out a GameDay object's new status, and whether its game day should start now.
 
-    ``last`` is the latest start recorded in the ledger for the object's current generation, and ``past`` is its result.
-    The object's own status never triggers a start. It can only prevent one, so that a game day does not run again if
-    the ledger is lost.
+    ``last`` is the latest start that the ledger records for the object's current generation, and ``past`` is the status
+    that resulted from it. The status stored on the object never causes a start. It can prevent one, though, so that a
+    game day does not run a second time if the ledger is lost.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:
@@ -82,7 +85,10 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
 
 
 def _by_itself(spec: Spec, known: Known, past: Status, before: Status, now: datetime) -> tuple[Status, DueDay | None]:
-    """Return the object's status and any game day that is due, for an object that has no start command."""
+    """Decide whether a game day should start automatically, on its schedule or because its object was applied.
+
+    Return the object's new status, and the game day to start or None.
+    """
     at = known.next_time
     if spec.suspend:
         return past if past.result else Status(phase="Suspended", message=f"{BY_ORDER}."), None

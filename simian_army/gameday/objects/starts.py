@@ -1,4 +1,7 @@
-"""Track the game days that GameDay objects have started. The ledger stores each start once, by key."""
+"""Track when the game days of GameDay objects were started.
+
+Each start has a unique key in the ledger, so it cannot be recorded twice.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,10 @@ from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.game_days import GameDayObject
 
 PREFIX = "gameday-object/"
-"""The prefix of the ledger keys. Their format is stored, so it must not change."""
+"""The key prefix of the ledger events that are written when a GameDay object starts a game day.
+
+Existing ledgers contain these keys, so their format must not change.
+"""
 
 HOUR = timedelta(hours=1)
 

@@ -42,11 +42,14 @@ DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
     "the GameDay object cannot be read",
     "another fleet has claimed the GameDay object",
 )
-"""The agent's own reasons for stopping a game day. Reasons that users give are not shown to tenants."""
+"""The reasons for which the agent stops a game day on its own.
+
+These may appear in the object's status, which tenants can read. A reason that a user typed is never shown there.
+"""
 
 
 def status_in(obj: GameDayObject) -> Status:
-    """Parse the object's status for its current generation.
+    """Parse a GameDay object's status, discarding any results that belong to an earlier generation.
 
     The status is untrusted input: callers may use it to prevent a game day from starting, but never to start one.
     """
@@ -90,7 +93,10 @@ def day_status(day: GameDayProgress, ledger: Ledger, probes: Collection[str]) ->
 
 
 def unfinished_step(status: Status) -> int:
-    """Return the first step that was neither done nor skipped; 0 if there is none, or if it is step 1."""
+    """Return the number of the step from which a game day could continue: the first that was not done or skipped.
+
+    Return 0 if there is no such step. Also return 0 for step 1, because that is the same as starting over.
+    """
     number = next((step.number for step in status.steps if step.state not in (DONE, SKIPPED)), 0)
     return number if number > 1 else 0
 

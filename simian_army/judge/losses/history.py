@@ -119,11 +119,10 @@ def kept_entries(newest_first: Iterable[Entry]) -> tuple[Entry, ...]:
 
 
 def chain_to(release: str, history: History) -> Chain:
-    """Return the chain of comparisons that ends at a release.
+    """Return the comparisons that lead from the baseline to ``release``, such as v1 to v2 and then v2 to v3.
 
-    The chain starts at the latest predecessor that is marked as good, or else at the oldest known one.
-
-    A release that was rolled back is not in the chain, because no later release names it as its predecessor.
+    The baseline is the release in that sequence that was most recently marked as good, or else the oldest one. A
+    release that was rolled back is left out, because no later release was compared against it.
     """
     entries = _entries_to(release, history.entries)
     names = [*(entry.old for entry in entries), release]
@@ -138,7 +137,10 @@ def chain_to(release: str, history: History) -> Chain:
 
 
 def _entries_to(release: str, entries: Sequence[Entry]) -> list[Entry]:
-    """Return the comparisons that lead to a release, oldest first, using the newest comparison of each release."""
+    """Trace a release back through its predecessors, and return the comparisons along the way, oldest first.
+
+    If a release was compared more than once, its newest comparison is used.
+    """
     unused, names, path = list(entries), [release], list[Entry]()
     while entry := next((each for each in reversed(unused) if each.new == names[-1]), None):
         unused = [each for each in unused if each is not entry]

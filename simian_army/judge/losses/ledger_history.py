@@ -1,4 +1,4 @@
-"""Store the history of a named comparison in the ledger, as COMPARED events."""
+"""Store past results of the release comparisons defined in simian.yaml, as COMPARED events in the ledger."""
 
 from __future__ import annotations
 
@@ -24,9 +24,10 @@ MOST_EVENTS = 5000
 
 
 class LedgerHistory(Value):
-    """A ``HistoryStore`` in the ledger, for the comparison ``name``. For each pair of releases, the newest event wins.
+    """A ``HistoryStore`` that stores the results of the comparison called ``name`` as ledger events.
 
-    Its methods raise ``LedgerError``.
+    If the same two releases were compared more than once, the newest result is used. All methods raise ``LedgerError``
+    if the ledger is unavailable.
     """
 
     ledger: SqlLedger
@@ -34,7 +35,7 @@ class LedgerHistory(Value):
     name: str
 
     def read(self) -> History:
-        """Return the newest comparisons, with the same limits as a history file."""
+        """Return the stored history. As in a history file, the oldest comparisons are omitted if there are too many."""
         entries = kept_entries(map(_entry_of, islice(self._events(is_good=False), MOST_EVENTS)))
         good = dict.fromkeys(
             ComparisonData.of(event).good for event in islice(self._events(is_good=True), MOST_ENTRIES)

@@ -1,4 +1,7 @@
-"""Identify the compared releases, even if every pipeline run calls them ``canary`` and ``stable``."""
+"""Choose the names under which releases are stored in the history.
+
+Each release needs its own name, even if every pipeline run compares ``canary`` with ``stable``.
+"""
 
 from __future__ import annotations
 
@@ -54,11 +57,12 @@ class Names(Value):
 def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, is_repeated: bool) -> Names:
     """Return the names under which the new and old releases are stored in the history.
 
-    ``groups`` are the values that select each release's metrics. They are used as the release names, unless one is a
-    role such as ``canary`` or the caller named the new release. In those two cases, the old release defaults to the one
-    that was left running after the last comparison, and a new release without a name is given a number.
+    ``groups`` holds the values that select each release's metrics, such as ``("v2", "v1")``. Normally these become the
+    names. That does not apply if one is a generic name such as ``canary``, or if ``naming`` names the new release. The
+    old release then defaults to whichever was left running after the last comparison, and an unnamed new release gets a
+    name such as ``release-3``.
 
-    ``is_repeated`` is True if the samples come from the same release as in the last comparison.
+    Set ``is_repeated`` if the samples come from the same release as in the last comparison.
     """
     previous = naming.previous and _in_full(naming.previous, history.releases())
     is_new_a_role, is_old_a_role = _roles(groups)
@@ -110,14 +114,20 @@ def _in_full(name: str, known: Sequence[str]) -> str:
 
 
 def _roles(groups: tuple[str, str]) -> tuple[bool, bool]:
-    """Return whether each group's name is a role. ``web`` counts as a role when compared with ``web-primary``."""
+    """Return, for each of the two names, whether it is a role such as ``canary`` rather than a specific release.
+
+    A plain name such as ``web`` also counts as a role if it is compared with ``web-primary``.
+    """
     new, old = ({*_WORD.findall(group.lower())} for group in groups)
     is_old_a_role = bool(ROLES & (old - new))
     return bool(ROLES & (new - old)) or (is_old_a_role and new < old), is_old_a_role
 
 
 def _numbered(history: History, replaced: Entry | None) -> str:
-    """Return the next automatic name, such as ``release-3``, or reuse the automatic name of the ``replaced`` entry."""
+    """Generate a name for an unnamed release, such as ``release-3``.
+
+    If the release takes the place of the entry ``replaced``, and that entry has a generated name, reuse that name.
+    """
     if replaced and _NUMBERED.fullmatch(replaced.new):
         return replaced.new
     numbers = [int(found[1]) for name in history.releases() if (found := _NUMBERED.fullmatch(name))]

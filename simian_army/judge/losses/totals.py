@@ -52,7 +52,8 @@ class Loss(Value):
 
     - ``since``: the release that the change is measured from. This is the baseline, or a later release if the metric is
       new or has a gap in its data.
-    - ``past_since``: the release since which the threshold has been exceeded; empty unless the metric has failed.
+    - ``past_since``: the release at which the change went over the threshold and stayed there; empty unless the metric
+      has failed.
     - ``line``: the trend line, with one point for each release after ``since``; set only for the worst metrics.
     """
 
@@ -88,7 +89,7 @@ class Losses(Value):
 
     @property
     def summary(self) -> str:
-        """A description of the baseline that the losses are measured from."""
+        """A one-line summary of what was compared, such as ``v5 compared with the baseline v2, over 3 releases``."""
         new, baseline = release_text(self.new), release_text(self.baseline)
         if not self.releases:
             return (
@@ -268,7 +269,11 @@ def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_To
 
 
 def _counted(result: MetricResult, total: _Total) -> MetricResult:
-    """Return a metric's result, based on its cumulative loss if that is worse than the current comparison."""
+    """Return the result that counts towards the verdict for one metric.
+
+    This is normally ``result``, which covers only the latest release. If the regression across all releases (``total``)
+    is more severe, return a failing result that describes that regression instead.
+    """
     loss = total.loss
     if loss.status != "harmed" or (result.status == "harmed" and (result.is_fatal or not total.is_fatal)):
         return result

@@ -1,4 +1,4 @@
-"""Parse allowances: how much worse affected members may be before the difference counts as harm."""
+"""Parse thresholds such as ``10%``, which set how much worse a metric may get before it counts as a regression."""
 
 from __future__ import annotations
 

@@ -15,10 +15,10 @@ from simian_army.judge.differences import is_number
 from simian_army.judge.model import Judgement, MetricResult, Series
 
 LISTED = 100
-"""The maximum number of metrics whose results are stored."""
+"""The maximum number of metrics whose results are stored in the ledger, to be listed in a run's report."""
 
 DRAWN = 12
-"""The maximum number of metrics whose values are stored."""
+"""The maximum number of metrics whose time series are stored in the ledger, to be plotted in a run's report."""
 
 POINTS = 120
 """The maximum number of points per series. Longer series are downsampled by averaging."""
@@ -28,9 +28,11 @@ MOST_EVIDENCE = 1e12
 
 
 class History(Struct):
-    """The recorded values of all metrics, sampled every ``every`` seconds from ``start``.
+    """Collects the values of all metrics during a run, so that the report can plot them.
 
-    Each row has one value per metric. ``evidence`` rows are empty before and after the fault.
+    Each list has one row per sample, and each row has one value per metric. Samples are ``every`` seconds apart,
+    beginning at ``start``. ``evidence`` holds the statistical evidence of harm, and its rows are empty before and after
+    the fault.
     """
 
     every: float

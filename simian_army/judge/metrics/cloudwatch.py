@@ -28,7 +28,7 @@ MOST_QUERIES = 500
 """The maximum number of metrics in one GetMetricData request."""
 
 DELAY = 120.0
-"""Seconds after which AWS has usually published a value."""
+"""How many seconds it usually takes for a data point to become available in CloudWatch."""
 
 
 class CloudWatchMetrics(Value):
@@ -71,7 +71,11 @@ class CloudWatchMetrics(Value):
         return ""
 
     def _client(self, scope: str) -> RegionClient:
-        """Return the client for the target's region, or for the only matching region if the target is not in AWS."""
+        """Return the client for the AWS region to read metrics from.
+
+        The target's own region (``scope``) is preferred. If the target is not in AWS, ``regions`` must match exactly
+        one region.
+        """
         wanted = Scopes((self.regions,))
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]
         clients = [client for client in clients if client.scope == scope] or clients

@@ -43,9 +43,10 @@ def refuse_counter(
     unaffected: Sequence[float | None],
     find_counter: Callable[[], str] = lambda: "",
 ) -> None:
-    """Raise an error if a metric is a raw counter. A steadily rising gauge, such as memory, may be mistaken for one.
+    """Raise an error if a metric is a counter that is used without ``rate()``.
 
-    ``find_counter`` settles ambiguous cases by querying the server for the counter behind the metric.
+    Counters are recognised by their steadily rising values, so a gauge such as memory use may be mistaken for one. If
+    the values are ambiguous, ``find_counter`` is called to look up the metric's type on the server.
 
     Raises:
         UsageError: the metric looks like a counter for both the affected and the unaffected members.
@@ -62,7 +63,10 @@ def refuse_counter(
 
 
 def _rises(series: Iterable[float | None]) -> int:
-    """Return how many times a series changes if it behaves like a counter (it only rises or resets); otherwise 0."""
+    """Count how often a series changes value, or return 0 if the series does not look like a counter.
+
+    A counter only rises, apart from an occasional reset.
+    """
     values = [value for value in series if value is not None]
     steps = [(before, after) for before, after in pairwise(values) if before != after]
     rising = sum(after > before for before, after in steps)

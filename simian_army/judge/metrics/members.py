@@ -1,4 +1,4 @@
-"""Substitute member names into a query such as ``pod=~"$members"``."""
+"""Replace ``$members`` in a query, as in ``pod=~"$members"``, with the names of the pods or instances to measure."""
 
 from __future__ import annotations
 
@@ -66,8 +66,8 @@ def fill_members(query: Query, members: Members) -> str:
 def refuse_overlap(first: str, second: str, names: Iterable[str]) -> None:
     """Raise an error if the two queries select the same series, as ``web-.*`` and ``web-primary-.*`` do.
 
-    The shared series would hide a regression. The check tries likely label values, derived from the ``names`` of the
-    compared groups.
+    A series that is on both sides of a comparison would hide a regression. To detect an overlap, this function builds
+    typical pod names from ``names`` and tests them against both queries.
 
     Raises:
         UsageError: a label value matches both queries.

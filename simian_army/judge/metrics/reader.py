@@ -14,17 +14,18 @@ from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series
 
 RETRIES = 2
-"""A failed query is retried until this many samples are overdue. Those samples then count as missing."""
+"""How many samples the reader may fall behind before it stops retrying a failed query and records them as missing."""
 
 Sample: TypeAlias = tuple[float, Series, Series]
 """One sample of all metrics: (Unix start time, values for affected members, values for unaffected members)."""
 
 
 class MetricSource(Protocol):
-    """A metrics server. ``str()`` returns its name. Values become available ``delay`` seconds after their timestamp.
+    """The interface to a metrics server, such as Prometheus or CloudWatch. ``str()`` returns the server's name.
 
-    ``missing`` holds each query's default for missing data, such as 0 for errors, or None to leave it missing. An
-    empty sequence means None for all queries.
+    - ``delay``: how many seconds it takes for a value to become available.
+    - ``missing``: for each query, the value to fill gaps with (such as 0 for an error count), or None to leave the
+      gaps. If the sequence is empty, no gaps are filled.
     """
 
     @property
@@ -65,7 +66,9 @@ class SampleReader(Struct):
     problem: str = ""
 
     def read_last(self, names: Sequence[str], groups: Sequence[Members], now: float, count: int) -> list[Sample]:
-        """Return the last ``count`` samples, and remember which series they contain for all later comparisons.
+        """Read and return the most recent ``count`` samples.
+
+        This also determines which time series are compared: later reads use only the series that are found now.
 
         Raises:
             SimianError: the samples cannot be read, or their series cannot be compared.

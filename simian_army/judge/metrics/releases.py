@@ -71,7 +71,7 @@ class Measured(Value):
         return is_series and {*self.affected[name], *self.unaffected[name]} in ({None}, {0})
 
     def hints(self, names: Sequence[str]) -> Iterator[str]:
-        """Yield a hint on how to handle missing data, for the first of these metrics that has gaps."""
+        """Find the first of these metrics that has missing data, and yield a hint on what the user can do about it."""
         for name in (name for name in names if not self.is_idle(name)):
             pair = zip(self.releases, (self.affected[name], self.unaffected[name]), strict=True)
             gaps = [release for release, series in pair if any(value is None for value in series)]
@@ -132,7 +132,10 @@ def read_releases(
     buckets: Buckets,
     queries: Sequence[str] = (),
 ) -> Measured:
-    """Read each metric for both releases. A failed read yields no data, so the release cannot pass."""
+    """Read each metric for both releases, by calling ``read(name, release)``.
+
+    If a request to the server fails, that metric's values are set to NaN, which prevents the release from passing.
+    """
     failed: dict[tuple[str, str], str] = {}
 
     def series(name: str, release: str) -> ByLabels:

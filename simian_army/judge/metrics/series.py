@@ -75,7 +75,9 @@ class Pair(Value):
         return queries[self.query] + (self.labels or "")
 
     def pick(self, found: Sequence[ByLabels], count: int, missing: Sequence[float | None] = ()) -> Series:
-        """Return this series' ``count`` values, given all query results and each query's default for missing data.
+        """Extract this series from the query results in ``found``, and return its ``count`` values.
+
+        ``missing`` holds, for each query, the value to fill gaps with.
 
         Raises:
             UsageError: the query used to return one series, but now returns several.

@@ -1,4 +1,4 @@
-"""Connect to a Prometheus server using settings from a pipeline's environment."""
+"""Create the Prometheus client for `simian judge` from command-line options and environment variables."""
 
 from __future__ import annotations
 

@@ -43,7 +43,10 @@ def events_of_run(fleet: str, run: Sequence[AuditEvent], new: Iterable[AuditEven
 
 
 class _News(Value):
-    """Builds the Kubernetes Events of one run. ``intents`` maps each target to its INTENDED ledger event."""
+    """Builds the Kubernetes Events for one run.
+
+    ``intents`` maps each target ID to its INTENDED event, the ledger record that was written before the fault began.
+    """
 
     fleet: str
     record: RunRecord

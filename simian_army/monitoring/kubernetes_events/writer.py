@@ -25,7 +25,7 @@ GRACE = 5.0  # seconds to flush pending Events on exit
 class EventWriter(Struct):
     """Writes Kubernetes Events about faults. Failed writes are not retried.
 
-    If the API server rejects a write, this is logged once for each namespace.
+    Writes that the API server rejects are logged only once per namespace.
 
     ``read_run`` returns a run's ledger events so far; ``write`` writes one Event, or raises a SimianError.
     """

@@ -32,8 +32,8 @@ Their selectors are not parsed, so the test pod keeps every label that such a po
 class Isolation(Value):
     """The labels and priority class that keep the test pod from receiving traffic or preempting other pods.
 
-    ``gated_because`` explains why Services or disruption budgets still select the pod. If it is set, a readiness gate
-    must keep the pod unready.
+    Sometimes the pod has to keep labels that a Service or disruption budget selects on. In that case ``gated_because``
+    gives the reason, and a readiness gate must keep the pod unready.
     """
 
     labels: Mapping[str, str]
@@ -90,9 +90,10 @@ def _keys(selector: Json | None) -> Iterator[str]:
 
 
 def _policy_needs(port: KubernetesResiliencePort, namespace: str, original: Labels) -> Callable[[str, Labels], str]:
-    """Return a function that explains why a network policy needs a label, or returns "" if none does.
+    """Return a function that checks whether a network policy relies on one of the pod's labels.
 
-    The function takes the label's key and the pod's labels without that key.
+    The function takes a label key, and the labels that the pod would have without it. It returns the reason why the
+    label must stay, or an empty string if the label can be removed.
     """
     policies = port.list_namespace("networkpolicy", namespace)
     others = {**port.list_each(PLUGIN_POLICIES, namespace), **port.list_each(CLUSTER_POLICIES, "")}

@@ -1,4 +1,7 @@
-"""The startup and shutdown tests. Where the evidence is ambiguous, the result is "not tested", never a weakness."""
+"""Test how a pod starts up and shuts down.
+
+If the measurements are ambiguous, a test reports "not tested" rather than a weakness.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,10 @@ WARM_UP_LIMIT, CLIENT_ERROR_LIMIT = 60.0, 15.0
 BASELINE = 3.0
 LONGEST_GRACE = 60
 LOG_DELAYS = (3.0, 6.0, 12.0, 24.0)
-"""How far the sidecar's log may lag, in seconds. Each attempt to start the shutdown test uses the next value."""
+"""How many seconds the sidecar's log may lag behind when the shutdown test starts.
+
+The test begins with the smallest limit, and retries with the next one whenever the lag exceeds it.
+"""
 
 ENOUGH = 3
 """The minimum number of requests, failures or exits from which a test draws a conclusion."""
@@ -68,7 +74,10 @@ def usual_error(requests: Sequence[Request]) -> str:
 
 
 def is_serving(pod: RunningPod, since: float) -> bool:
-    """Return whether the requests after ``since`` end with at least ``BASELINE`` seconds of unbroken successes."""
+    """Return whether the pod has been serving requests without an error for at least ``BASELINE`` seconds.
+
+    Requests that began before ``since`` are ignored.
+    """
     requests = pod.since(since)
     last_failure = max((number for number, request in enumerate(requests) if request.error), default=-1)
     clean = requests[last_failure + 1 :]
@@ -158,11 +167,11 @@ def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
 
 
 def start_last_requests(pod: RunningPod, drain: float) -> float:
-    """Have the sidecar send requests for slightly longer than ``drain`` seconds, and return the node's current time.
+    """Start the traffic for the shutdown test, and return the current time on the node.
 
-    The requests must stop, as real traffic does after a pod is deleted, because some servers do not exit while they
-    receive requests. The duration is sent in advance: the sidecar reads its instructions from a volume, and the kubelet
-    does not update the volumes of a terminating pod.
+    The sidecar sends requests for slightly longer than ``drain`` seconds and then stops, as real traffic does after a
+    pod is deleted. Otherwise, some servers would never exit. The sidecar must be given the duration in advance, because
+    it reads its instructions from a volume, and the kubelet does not update a terminating pod's volumes.
 
     Raises:
         NotTested: requests fail, or the sidecar's reports keep arriving too late.
@@ -179,7 +188,11 @@ def start_last_requests(pod: RunningPod, drain: float) -> float:
 def _judge_serving(
     requests: Sequence[Request], deleted: float, drain: float, endpoint: Endpoint
 ) -> tuple[str, bool | None]:
-    """Return the evidence, and whether the pod stopped serving too early (None if unknown)."""
+    """Check whether the pod stopped serving less than ``drain`` seconds after it was deleted.
+
+    Return a description of what happened, and a flag: True if the pod stopped too early, False if it kept serving, or
+    None if the result is unclear.
+    """
     last = max((number for number, request in enumerate(requests) if not request.error), default=-1)
     served, lost = requests[: last + 1], requests[last + 1 :]
     served_until = max((request.end for request in served if not request.error), default=deleted)
@@ -197,7 +210,11 @@ def _judge_serving(
 
 
 def _judge_exit(pod: RunningPod, deleted: float, grace: int, *, is_capped: bool) -> tuple[str, bool | None]:
-    """Return the evidence, and whether a container had to be killed (None if unknown)."""
+    """Check whether a container had to be killed at the end of the grace period.
+
+    Return a description of the exit, and a flag: True if a container was killed, False if none was, or None if the
+    result is unclear. ``is_capped`` means that the test used a shorter grace period than the pod's own.
+    """
     ends = {name: at(status, "state.terminated") or {} for name, status in pod.statuses().items()}
     # The kubelet makes up an exit code, with another reason, for a container that it has lost track of.
     if not ends or not all(

@@ -82,7 +82,10 @@ class PodDesign(Value):
         return dependency
 
     def _redirect(self, spec: dict[str, Any], dependency: Dependency) -> Iterator[Json]:
-        """Point the dependency's host names at a loopback address, and yield the sidecar's routes."""
+        """Modify the pod ``spec`` so that connections to the dependency go to the sidecar, on a loopback address.
+
+        Yield a forwarding rule for each port, which the sidecar uses to pass connections on to the real dependency.
+        """
         spec["hostAliases"] = [{"ip": LOOPBACK, "hostnames": list(dependency.aliases)}, *spec.get("hostAliases", ())]
         taken = used_ports({"spec": spec}, self.endpoint)
         for port in dependency.ports:
@@ -126,7 +129,10 @@ class PodDesign(Value):
 
 
 def step_text(number: int, mode: str, rate: float, parallel: int, seconds: float = 0) -> str:
-    """Return the value of the ``STEP`` annotation; see ``Step`` in sidecar/resilience.py."""
+    """Encode an instruction for the sidecar as JSON, to be stored in the test pod's ``STEP`` annotation.
+
+    ``Step`` in sidecar/resilience.py describes the arguments.
+    """
     return json.dumps({"number": number, "mode": mode, "rate": rate, "parallel": parallel, "seconds": seconds})
 
 
@@ -143,12 +149,10 @@ def _moved(port: int) -> int:
 
 
 def _move_port(spec: Json, dependency: Dependency, port: int) -> bool:
-    """Rewrite the dependency's ``host:port`` in environment variables and arguments to use another port.
+    """Make the application connect to the dependency on a different port. Return whether ``spec`` was changed.
 
-    Return whether anything was rewritten.
-
-    This is needed if the application listens on the same port as the dependency, because the sidecar cannot also bind
-    that port.
+    This rewrites the dependency's ``host:port`` in commands, arguments and environment variables. It is needed if the
+    application itself listens on that port, because the sidecar that proxies the dependency cannot bind it too.
     """
     address = re.compile(rf"(?<![-\w.])({'|'.join(map(re.escape, dependency.aliases))}):{port}(?![0-9])")
     before = deepcopy(spec)

@@ -19,9 +19,10 @@ _GRACE = "terminationGracePeriodSeconds"
 
 
 class TemplateChange(Value):
-    """A change to a pod template: new field values by container name, and optionally a new ``grace`` period.
+    """A proposed change to a pod template.
 
-    ``summary`` names the change in messages, such as "a preStop sleep".
+    ``containers`` maps each container's name to the fields to set on it. ``grace``, if set, is the new termination
+    grace period in seconds. ``summary`` describes the change in messages, for example "a preStop sleep".
     """
 
     summary: str
@@ -38,7 +39,10 @@ class TemplateChange(Value):
         return changed
 
     def for_workload(self, source: Json, verified: str) -> VerifiedPatch | None:
-        """Return the change as a patch for the workload; None if a changed container is no longer in its template."""
+        """Convert this change to a patch for ``source``, the Deployment or Rollout that defines the pod template.
+
+        Return None if the change refers to a container that is no longer in the template.
+        """
         operations: list[Json] = []
         spec: dict[str, Any] = {} if self.grace is None else {_GRACE: self.grace}
         operations += [{"op": "add", "path": f"/spec/template/spec/{_GRACE}", "value": self.grace}] if spec else []
@@ -59,10 +63,11 @@ class TemplateChange(Value):
 
 
 def pre_stop_sleep(template: Json, drain: float) -> TemplateChange | None:
-    """Delay the shutdown of every container, because requests may need any of them (a database proxy, for example).
+    """Propose a preStop sleep that keeps the pod serving for at least ``drain`` seconds after it is deleted.
 
-    Native sidecars need no delay, because they already stop last. Return None if a container has a hook that cannot be
-    combined with a sleep.
+    Every container gets the sleep, because a request may depend on any of them, such as a database proxy. Native
+    sidecars are left out, because they already stop last. Return None if an existing preStop hook cannot be combined
+    with a sleep.
     """
     seconds, changes = math.ceil(drain) + 3, dict[str, Json]()
     for container in items_at(template, "spec.containers"):
@@ -109,5 +114,8 @@ def _container(template: Json, name: str) -> Json:
 
 
 def _for_merging(old: Json | None, new: Json) -> Json:
-    """Set the removed keys to null, so that the YAML also works as a strategic merge patch."""
+    """Return ``new``, with a null value added for each key that exists only in ``old``.
+
+    A strategic merge patch removes a key only if the key is set to null.
+    """
     return {**new, **dict.fromkeys(key for key in old or () if key not in new)}

@@ -23,7 +23,10 @@ from simian_army.platforms.kubernetes.facts import at, items_at
 
 POLL_EVERY, EVENTS_EVERY = 0.5, 2.0  # seconds
 STEP_TIMEOUT = 90.0
-"""Seconds to wait for the sidecar to receive a step. This usually takes a second, at worst a kubelet sync period."""
+"""How many seconds to wait for the sidecar to acknowledge a new instruction.
+
+This usually takes a second, but can take as long as the kubelet's sync period.
+"""
 
 SILENCE = 30.0
 """A test is aborted if the pod cannot be read, or its running sidecar logs nothing, for this many seconds."""
@@ -66,11 +69,14 @@ _TICK = msgspec.json.Decoder(Tick)
 
 
 class RunningPod(Struct):
-    """A test pod as of the last poll. All times are on the node's clock, unless they are described as monotonic.
+    """A running test pod, and its state when it was last polled.
 
-    - ``obj``: the pod. ``tick``: the sidecar's latest state. ``requests``: all finished requests.
-    - ``started``, ``ready``: when the application's containers first started running and first became ready;
-      0 until then.
+    - ``obj``: the Kubernetes Pod object.
+    - ``tick``: the latest status line that the sidecar logged.
+    - ``requests``: all test requests that have finished.
+    - ``started``, ``ready``: when the application's containers first started and first became ready, or 0 until then.
+
+    Times come from the node's clock, unless they are described as monotonic.
     """
 
     port: KubernetesResiliencePort
@@ -125,7 +131,11 @@ class RunningPod(Struct):
         return at(status, "state.terminated") or at(status, "lastState.terminated") or {}
 
     def containers_with_event(self, reason: str, *, fresh: bool = False) -> list[str]:
-        """Return the containers that have an Event with this reason. ``Killing`` means that a probe has failed."""
+        """Return the names of the containers that have a Kubernetes Event with this reason.
+
+        For example, ``Killing`` finds the containers that were killed after a failed probe. Events are cached briefly;
+        pass ``fresh=True`` to bypass the cache.
+        """
         now = self.port.clock.monotonic()
         if fresh or now >= self._events_due:
             self._events, self._events_due = self.port.pod_reads().events(self.target), now + EVENTS_EVERY
@@ -161,7 +171,10 @@ class RunningPod(Struct):
         return True
 
     def send_step(self, mode: str, rate: float = 0, parallel: int = 1, seconds: float = 0) -> float:
-        """Send the sidecar its next step, wait until the step takes effect, and return its start time on the node."""
+        """Send the sidecar a new forwarding mode and request load, and wait until it applies them.
+
+        Return the time at which they took effect, on the node's clock.
+        """
         self._step += 1
         value = step_text(self._step, mode, rate, parallel, seconds)
         self.port.patch(
@@ -257,7 +270,10 @@ class RunningPod(Struct):
                 self.ready = self._no_later_than(condition.get("lastTransitionTime"))
 
     def _no_later_than(self, timestamp: str | None) -> float:
-        """Return the latest time at which a status change that was just observed could have happened."""
+        """Return an upper bound for the time of a pod status change that was just observed.
+
+        Kubernetes truncates ``timestamp`` to whole seconds, so the change may have happened up to a second later.
+        """
         seen = self.node_time() + 0.25
         return min(seen, unix_time(timestamp) + 1) if timestamp else seen  # Kubernetes truncates to seconds
 

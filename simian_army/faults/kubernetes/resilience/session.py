@@ -57,17 +57,23 @@ class ResiliencePlan(Value):
 
     @property
     def first_dependency(self) -> Dependency | None:
-        """The dependency to route through the first test pod's sidecar; None if the plan has other kinds of test."""
+        """The dependency that the first test pod is set up to test.
+
+        This is None if the plan includes a startup or shutdown test, or if no dependency can be tested.
+        """
         if any(test.name != DEPENDENCY for test in self.report.tests):
             return None
         return next((each for each in self.dependencies if not each.problem), None)
 
 
 class Session(Struct):
-    """One run of a test plan. ``create`` creates a test pod, and ``pod`` is the current one; only one exists at a time.
+    """Runs the tests in a plan, using one test pod at a time.
 
-    ``is_unused`` is True until a test has used the first pod. ``is_serving`` is True while the pod has served requests
-    without errors, has no dependency routed through its sidecar, and is not being deleted.
+    - ``pod``: the current test pod.
+    - ``create``: a callback that creates the next test pod.
+    - ``is_unused``: True until a test has used the first pod.
+    - ``is_serving``: True if the current pod has served requests without errors, is not being deleted, and has no
+      dependency routed through its sidecar.
     """
 
     port: KubernetesResiliencePort
@@ -199,7 +205,10 @@ class Session(Struct):
         yield dependency_tests.hang(pod, dependency, settings.hang.total_seconds())
 
     def _try_fix(self, found: Weakness, change: TemplateChange | None, repeat: Callable[[Json], Stage]) -> Weakness:
-        """Repeat a test on a pod with ``change`` applied, and attach the patch only if the test then passes."""
+        """Check whether ``change`` fixes a weakness, by repeating the test on a pod that has the change.
+
+        Return the weakness with a patch attached if the test now passes, or with a note in its advice if it does not.
+        """
         if change is None:
             return found
         self.progress.update(self.report, f"trying {change.summary}")

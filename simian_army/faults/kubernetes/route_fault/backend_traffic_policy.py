@@ -41,7 +41,10 @@ GRPC_CODES = (
 
 
 class TrafficPolicyRoutes(Routes):
-    """The HTTPRoutes and GRPCRoutes that a BackendTrafficPolicy targets. One field holds the fault for all of them."""
+    """The HTTPRoutes and GRPCRoutes that a BackendTrafficPolicy targets.
+
+    The fault is set once, in the policy's ``spec.faultInjection``, and applies to all of these routes.
+    """
 
     path: ClassVar[tuple[str, ...]] = ("spec", "faultInjection")
 

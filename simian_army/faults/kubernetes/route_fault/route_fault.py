@@ -117,7 +117,7 @@ class RouteFault(KubernetesFault):
 
     @staticmethod
     def warnings(fault: Fault) -> Iterator[str]:
-        """Warn about side effects on requests, and about any tool that would remove the fault."""
+        """Warn if a GitOps tool or controller would undo the fault, or if Istio will ignore timeouts and retries."""
         yield from healing_warnings(fault, ROUTES[fault.target.kind].path, owners_from_undo(fault.undo or {}))
         if fault.target.kind == "virtualservice":
             yield "during the fault, Istio will ignore the timeouts and retries of the target's routes"
@@ -185,7 +185,10 @@ def _is_current(condition: Json, obj: Json) -> bool:
 
 
 def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch:
-    """Return a patch that removes each fault field that still holds one of the injected values (``ours``)."""
+    """Return a patch that removes the injected fault from the routes in ``obj``.
+
+    ``ours`` holds the values that were injected. Faults set by another user or controller are left in place.
+    """
     fields = [field for field in ROUTES[fault.target.kind](obj).fault_fields() if field.value is not None]
     removed = [field for field in fields if field.value in ours]
     summary = (

@@ -16,7 +16,7 @@ from simian_army.core.values import Value
 from simian_army.faults.kubernetes.common.objects import expect_unmarked, items_at, value_at
 
 ROUTE_KINDS = ("httproute", "grpcroute")
-"""The Gateway API route kinds that carry requests."""
+"""The kinds of Gateway API route that handle HTTP or gRPC requests."""
 
 
 class RequestFault(Value):
@@ -36,9 +36,10 @@ class RouteField(Value):
 
 
 class Routes(Value):
-    """The routes of a custom resource at the time it was read.
+    """A snapshot of the routes in a custom resource, such as a VirtualService.
 
-    ``path`` is the field that the fault changes. It is used to look up that field's owners in ``managedFields``.
+    ``path`` is the path to the field that the fault changes. It is used to find out from ``managedFields`` which tools
+    manage that field.
     """
 
     obj: Json

@@ -24,7 +24,10 @@ MODE, WAYPOINT = "istio.io/dataplane-mode", "istio.io/use-waypoint"
 """The labels that configure Istio's ambient mode on namespaces, Services and pods."""
 
 ARGO_ROLLOUTS = "rollouts-controller"
-"""Argo Rollouts' name in ``managedFields``. Its entry remains even after a rollout ends (argo-rollouts#3854)."""
+"""The field manager name that Argo Rollouts uses.
+
+It stays in a VirtualService's ``managedFields`` even after the rollout has ended (argo-rollouts#3854).
+"""
 
 
 class VirtualServiceRoutes(Routes):

@@ -82,9 +82,10 @@ def delete_backup(secrets: SecretsPort, target: Target, mark: Mark) -> None:
 
 
 class LeftoverBackups(Value):
-    """Finds a fleet's backup Secrets that remain after all faults have ended. Their values are never read.
+    """Finds backup Secrets that were left behind after all of a fleet's faults ended.
 
-    ``finder`` looks up Secrets by metadata, and reports each Secret's ``SOURCE_ANNOTATION`` as if it were a label.
+    Only metadata is read, never a Secret's values. In the results of ``finder``, the ``SOURCE_ANNOTATION`` annotation
+    appears among the labels.
     """
 
     finder: Finder

@@ -148,7 +148,11 @@ class SecretFault(KeyFault):
         return read_backup(self.port.secrets(), fault.target, mark, str(undo.get("key")), str(undo.get("digest")))
 
     def _revert_without_backup(self, fault: Fault, mark: Mark, secret: Json | None) -> Evidence:
-        """Revert without the backup: remove the mark, unless the Secret may still contain the fault's change."""
+        """Finish a revert when the backup is missing or modified, or the Secret itself has been deleted.
+
+        The original value cannot be restored, so this only removes the fault's mark from the Secret. If the Secret may
+        still contain the injected value, the revert fails and asks the user to restore the value manually.
+        """
         undo = fault.undo or mark.undo
         change = self.change(undo)
         if secret is not None and self.port.unmark(secret, mark):
@@ -173,7 +177,10 @@ class SecretFault(KeyFault):
 
 
 class _SecretChange(KeyChange):
-    """A change to a Secret whose original value (``before``) is unknown until it is read from the backup."""
+    """A change to one key of a Secret.
+
+    ``before`` holds a placeholder until the original value has been read from the backup Secret.
+    """
 
     def undo_patch(self, obj: Json) -> UndoPatch:
         if self.before != _UNKNOWN_VALUE:
