@@ -18,7 +18,7 @@ PROXY_OPT_IN = "platforms.toxiproxy.opt_in"
 
 
 class Change(Value):
-    """A suggested fix for a fault that a guard has denied, together with the denial."""
+    """A suggested fix for a denied fault: which ``guard`` denied it, for what ``reason``, and what to ``change``."""
 
     guard: str
     reason: str
@@ -26,10 +26,10 @@ class Change(Value):
 
 
 class CommandBuilder(Value):
-    """Builds the commands and settings that opt a target in or out.
+    """Builds the commands and settings with which a user can opt a target in or out.
 
-    ``proxies`` are the patterns in ``platforms.toxiproxy.opt_in``. Without these patterns, the builder can describe the
-    setting in words, but cannot give its exact value.
+    ``proxies`` is the current list of patterns in ``platforms.toxiproxy.opt_in``. The builder needs that list to
+    suggest an exact new value for the setting. Without it, the change is only described in words.
     """
 
     proxies: tuple[str, ...] = ()
@@ -48,14 +48,14 @@ class CommandBuilder(Value):
         return command or (f"set {key}={value} on {where}" if value else f"remove {key} from {where}")
 
     def proxy(self, name: str, *, allowed: bool) -> str:
-        """Return the setting that opts a proxy in or out."""
+        """Return the ``platforms.toxiproxy.opt_in`` configuration line that opts the named proxy in or out."""
         kept = [pattern for pattern in self.proxies if pattern not in (f"!{name}", name)]
         patterns = ", ".join(f'"{pattern}"' for pattern in [*kept, name if allowed else f"!{name}"])
         return f"{PROXY_OPT_IN}: [{patterns}]"
 
 
 def changes(target: Target, denied: Sequence[Verdict], commands: CommandBuilder) -> list[Change]:
-    """Return the change that would lift each denial, in order."""
+    """Return a suggested fix for each verdict in ``denied``, in the same order."""
     agreed = agree_on_members(denied)
     return [Change(verdict.guard, explain(verdict), _change(target, verdict, commands)) for verdict in agreed]
 
@@ -102,7 +102,7 @@ def _change(target: Target, denied: Verdict, commands: CommandBuilder) -> str:
 
 
 def _change_for_step(step: str) -> str:
-    """Return the fix for a denial that came from an engine step rather than from a guard."""
+    """Suggest a fix for a fault that was denied by one of the engine's own checks, such as ``dry-run``."""
     match step:
         case "mode":
             once = simian("once MONKEY --target TARGET")
@@ -119,7 +119,7 @@ def _change_for_step(step: str) -> str:
 def _owner(target: Target) -> tuple[str, str]:
     """Return the kind and name of the object to label: the target's top-level owner, or else the target itself.
 
-    The owner is preferred because its pods or instances may be replaced.
+    The owner is preferred because a label on a single pod or instance is lost when that target is replaced.
     """
     names = group_names(target)
     kind, _, name = names[0].removeprefix(f"{target.scope}/").partition("/") if names else ("", "", "")

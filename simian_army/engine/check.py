@@ -1,4 +1,8 @@
-"""Step 4, check: read the selected target in full, collect what the guards need (the scene), and call every guard."""
+"""Step 4, check: decide whether a selected fault is safe to inject.
+
+This step reads the target's current state, collects the data that the guards need in a ``Scene``, and calls every
+guard.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +23,19 @@ from simian_army.engine.outcome import CheckedFault, Neighbours, denial
 from simian_army.engine.screen import combined_denial, early_guards, inapplicable
 
 LOOK_BACK = timedelta(days=8)
-"""The minimum period of fault history that every guard sees. A guard that needs more declares ``looks_back_to``."""
+"""Guards receive at least this much fault history. A guard can define ``looks_back_to`` to request more."""
 
 NAMESPACE = "namespace"
-"""The guard name that is reported when a GameDay's fault is denied for affecting other namespaces."""
+"""The name of the check that confines a GameDay to its own namespace. Verdicts show it as the guard's name."""
 
 
 def check_fault(
     context: CheckContext, entry: ConfiguredMonkey, fault: Fault, neighbours: Neighbours | None = None
 ) -> CheckedFault:
-    """Check with every guard whether this fault may happen, without changing anything.
+    """Run every guard to decide whether this fault may be injected. Nothing is changed.
 
-    If the monkey proposed several faults for the target, the first applicable one is checked. ``neighbours`` are the
-    targets found in the same search.
+    If the monkey proposed several faults for the target, the first applicable one is checked. ``neighbours`` indexes
+    all the targets that the monkey found, so that guards can see the rest of the target's group.
     """
     if isinstance(entry.platform, ReadsForCheck):
         entry = replace(entry, platform=entry.platform.for_check(fault.target))
@@ -58,10 +62,10 @@ def check_fault(
 
 
 def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
-    """Check that the target and blast radius are inside the monkey's namespace, if it is limited to one.
+    """If the monkey is restricted to one namespace, check that the fault affects nothing outside it.
 
-    Opting in cannot override this limit. Tenants can read a denial's reason, so the reason names no object outside the
-    namespace.
+    The restriction also applies to objects that have opted in. A denial never names objects in other namespaces,
+    because the users of the monkey's namespace can read it.
     """
     namespace, target = entry.only_in, scene.fault.target
     if not namespace:
@@ -153,14 +157,18 @@ def find_reach(context: CheckContext, entry: ConfiguredMonkey, fault: Fault) -> 
 
 
 def scopes_of(fault: Fault, reach: Sequence[Target]) -> frozenset[str]:
-    """Return the scopes of the target and its blast radius. Each scope may have its own halt."""
+    """Return the scopes, such as namespaces, that contain the fault's target or its blast radius (``reach``).
+
+    Faults can be halted in each scope separately.
+    """
     return frozenset({fault.target.scope, *(other.scope for other in reach)}) - {""}
 
 
 def health_of_groups(entry: ConfiguredMonkey, members: Mapping[str, Target], *, floors: bool) -> Mapping[str, Health]:
     """Return the health of each group. If the read fails, every group's health is reported as unknown.
 
-    ``members`` maps each group's name to one of its members.
+    ``members`` maps each group's name to one of its members. If ``floors`` is True, the result includes the lower
+    limits on each group's size, such as PodDisruptionBudgets.
     """
     try:
         return entry.survey(list(members.values()), floors=floors)

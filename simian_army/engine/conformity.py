@@ -82,7 +82,10 @@ def _key(found: Finding) -> tuple[str, str, str]:
 
 
 def _for_all(name: str, platform: Platform, affected: Collection[str]) -> ConfiguredMonkey:
-    """Return a conformity monkey that checks a whole platform. ``affected`` are the kinds that the fleet targets."""
+    """Return a default conformity monkey that checks the whole platform.
+
+    ``affected`` lists the kinds of resource that the configured monkeys target.
+    """
     monkey = pick("monkey", CONFORMITY).create_monkey({}, name)
     optional = optional_kinds_of(monkey, name, affected)
     selectors = _selectors(monkey, name, optional)

@@ -82,7 +82,9 @@ class CheckContext(FleetContext):
 
 @dataclass(frozen=True, eq=False, repr=False, kw_only=True)
 class EngineContext(SelectContext, CheckContext, MeasureContext):
-    """The engine's full context, built once from the configuration. Forecasts replace the clock, ledger and guards.
+    """All the settings and dependencies that the engine needs, built once from the configuration.
+
+    A forecast works on a copy that has a simulated clock, ledger and guards.
 
     - ``sign`` signs the mark that an active fault leaves on its target.
     - ``stop_command`` returns the kubectl command with which a target's owners can stop a fault, given the fault's
@@ -103,9 +105,9 @@ class EngineContext(SelectContext, CheckContext, MeasureContext):
 
     @property
     def leads(self) -> bool:
-        """True if this process is the leader.
+        """True if this process holds the leader lease.
 
-        A CLI command that performs a dry run while an agent is running is not the leader, so its dry run does not
-        affect later runs.
+        It is False, for example, in a CLI dry run while an agent holds the lease. Such a dry run has no effect on later
+        runs.
         """
         return self.lease.seconds_left() > 0

@@ -20,7 +20,7 @@ from simian_army.core.targets import OPTED_IN, OPTED_OUT
 from simian_army.core.values import Value, replace
 
 NAMED = 20
-"""The maximum number of groups that an event lists."""
+"""The maximum number of overdue groups that are listed by name in a ledger event."""
 
 BATCH = 500
 """How many events are written in one transaction."""
@@ -48,9 +48,10 @@ class Due(Value):
         return [*names[:NAMED], f"{more} more"] if more > 0 else names
 
     def first(self, proposals: Iterable[Fault | Finding], want: int) -> Iterable[Fault | Finding]:
-        """Move the due groups' proposals to the front, taking one proposal from each group in turn.
+        """Reorder the proposed faults so that overdue groups come first, taking one fault from each group in turn.
 
-        If ``want`` is 0, the proposals for all other groups are dropped.
+        ``want`` is the number of targets that the run would normally select. If it is 0, only the proposals for overdue
+        groups are returned.
         """
         if not self.groups:
             return proposals
@@ -65,11 +66,14 @@ class Due(Value):
 
 
 class DueAfter(Value):
-    """The configured ``due_after`` intervals.
+    """Finds the groups that are due for a fault, according to the ``due_after`` settings.
 
-    ``fleet`` is the fleet-wide interval, and ``monkeys`` holds the per-monkey intervals. A group is due if it has had
-    no fault at all within the fleet-wide interval, or none from a given monkey within that monkey's interval. An
-    interval of None never makes a group due. Faults in clusters other than ``cluster_uid`` do not count.
+    A group is due in either of two cases:
+
+    - It has had no fault from any monkey within the ``fleet`` interval.
+    - It has had no fault from a particular monkey within that monkey's interval in ``monkeys``.
+
+    An interval of None is ignored, and so are faults in clusters other than ``cluster_uid``.
     """
 
     ledger: Ledger
@@ -153,10 +157,9 @@ class OptInHistory(Struct):
         self._write([_event(OPTED_IN, group, known.get(group), event_factory, entry) for group in new])
 
     def forget(self, groups: Collection[str], event_factory: EventFactory, entry: str) -> None:
-        """Record that these groups are no longer opted in.
+        """Record that these groups are no longer opted in to the monkey named ``entry``.
 
-        Only the monkey that recorded an opt-in can record its end, because a group may opt in to one monkey and not to
-        another.
+        A group is skipped if a different monkey recorded its opt-in, because it may still be opted in to that monkey.
 
         Raises:
             LedgerError: the ledger cannot be written.
@@ -204,7 +207,10 @@ def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:
-    """Map the index of each proposal in these groups to the number of earlier proposals for the same group."""
+    """Number each group's proposals 0, 1, 2 and so on, so that the groups can be served round-robin.
+
+    The result maps an index in ``proposals`` to that number. Only the groups in ``groups`` are included.
+    """
     seen: Counter[str] = Counter()
     rounds: dict[int, int] = {}
     for index, proposal in enumerate(proposals):

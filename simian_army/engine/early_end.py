@@ -27,7 +27,7 @@ MAX_HALT_UNKNOWN = 30.0
 """If the halt state cannot be read for this many seconds, all active faults are reverted."""
 
 CONFIRM_EVERY = 10.0
-"""Seconds between calls to a fault kind's ``confirm`` method, which signals that its fault may continue."""
+"""Seconds between heartbeats for an active fault. Each calls the fault kind's ``confirm`` to keep the fault going."""
 
 
 class HaltCheck(Struct):
@@ -37,9 +37,9 @@ class HaltCheck(Struct):
     _states: dict[str, HaltState] = field(default_factory=dict)
 
     def update(self, targets: Iterable[Target]) -> None:
-        """Update the halts that apply to these targets, using the last value read from each halt source.
+        """Refresh the halts (emergency stops) that apply to these targets.
 
-        This method never waits for a source.
+        This method never blocks: it uses the most recently read state of each halt.
         """
         self.halts.refresh()
         scopes: defaultdict[str, set[str]] = defaultdict(set)
@@ -64,9 +64,10 @@ class HaltCheck(Struct):
 def objection_to(
     context: CheckContext, entry_of_step: Callable[[str, str], ConfiguredMonkey | None], held: HeldFault
 ) -> Reason:
-    """Return a reason to end an active fault if a guard now denies it or its monkey is no longer configured.
+    """Return why an active fault must end, or an empty reason if it may continue.
 
-    ``entry_of_step`` returns the monkey created for a game day step, given the monkey's name and the fault kind.
+    The fault must end if a guard now denies it, or if its monkey was removed from the configuration. Game day steps
+    create their own monkeys, which ``entry_of_step`` looks up by monkey name and fault kind.
 
     Raises:
         PlatformError: the platform could not be read.
@@ -125,7 +126,10 @@ def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fau
 
 
 def check_consent(open_fault: OpenFault, objection: Callable[[HeldFault], Reason]) -> Reason:
-    """Return why an active fault must end; empty if it may continue, or if ``objection`` could not decide."""
+    """Call ``objection`` to recheck an active fault. Return why it must end, or an empty reason if it may continue.
+
+    If the call raises a ``SimianError``, the fault continues until the next check. Any other exception ends the fault.
+    """
     try:
         reason = objection(open_fault.held)
     except SimianError as error:
@@ -177,9 +181,11 @@ class ConsentCheck(Struct):
 class SleepDetector(Struct):
     """Detects that this process was paused, for example by SIGSTOP or a frozen container.
 
-    Active faults went unchecked during the pause, and the watchdog may have reverted them. Only monotonic times are
-    compared, because the wall clock may simply have been adjusted. The monotonic clock stops while a machine is
-    suspended, so this class cannot detect a suspend. The lease catches that case: it uses both clocks, so it expires.
+    Active faults go unchecked during a pause, and the watchdog may revert them. The detector uses the monotonic clock,
+    because a jump in the wall clock could be a mere adjustment.
+
+    It cannot detect that the whole machine was suspended, since that stops the monotonic clock too. The leader lease
+    covers that case, because it also expires by the wall clock.
     """
 
     clock: Clock

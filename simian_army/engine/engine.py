@@ -59,7 +59,8 @@ class InFlight(Struct):
     def under_way(self, run: str, target: str) -> Iterator[None]:
         """Track a fault as in flight for the duration of the ``with`` block. ``run`` and ``target`` are ids.
 
-        Enter the ``with`` block before recording the intent, and leave it only once the ``FaultHolder`` has the fault.
+        Enter the ``with`` block before writing the fault's INTENDED event to the ledger, and leave it only after
+        handing the fault to the ``FaultHolder``.
         """
         key = (run, target)
         with self._lock:
@@ -135,7 +136,7 @@ class Engine(Value):
         run: Run,
         on_warnings: ShowWarnings = lambda _target, _warnings: None,
     ) -> Outcome:
-        """Run the remaining steps of ``fire`` on candidates that were just found."""
+        """Run a monkey once, like ``fire``, but on candidate targets that the caller has just found and screened."""
         context, run = self.context, replace(run, digest=found.digest)
         selection = select_targets(context, entry, run, found.candidates)
         if entry.announced:
@@ -192,10 +193,11 @@ class Engine(Value):
         return self.inject(run, checked, check)
 
     def inject(self, run: Run, checked: CheckedFault, check: Check) -> CheckedFault:
-        """Record, inject and observe a fault that every guard allowed. The fault holder later reverts it.
+        """Record an allowed fault, inject it and observe its effect. The ``FaultHolder`` reverts it later.
 
-        ``check`` reruns the guards after the baseline has been measured. The fault is returned as denied if a limit has
-        been reached since the guards allowed it, or if the injection changed nothing.
+        If the run first measures a steady-state baseline, which takes seconds, ``check`` is then called to rerun the
+        guards. The result can still be a denial, for example if a safety limit has been reached in the meantime or the
+        injection changed nothing.
         """
         fault = checked.fault
         if why := self._reason_to_stop(run):

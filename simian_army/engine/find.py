@@ -56,7 +56,7 @@ class FoundCandidates(Value):
     """The candidates that a run selects from.
 
     ``digest`` is a hash of all the targets that were found. ``gaps`` are the namespaces, regions or servers that could
-    not be read. ``is_complete`` is True if all of the monkey's targets are included.
+    not be read. ``is_complete`` is False if there are gaps, or if the run is restricted to one target or group.
     """
 
     candidates: Candidates
@@ -67,9 +67,9 @@ class FoundCandidates(Value):
 
 
 def find_candidates(context: CheckContext, entry: ConfiguredMonkey, only: str = "", named: str = "") -> FoundCandidates:
-    """Find and screen a monkey's targets.
+    """Find a monkey's targets, and determine which of them are eligible for a fault.
 
-    ``only`` restricts them to one target id or group, and ``named`` to the target with this user-supplied name.
+    To narrow the search, pass either a target id or group as ``only``, or a target name typed by a user as ``named``.
 
     Raises:
         PlatformError: no targets could be read.

@@ -35,7 +35,10 @@ from simian_army.results.record import HARM
 from simian_army.results.run_measurements import MeasureContext, RunMeasurements
 
 CHECK_EVERY = (1.0, 10.0)
-"""The range of seconds between health checks of a group. The interval is a fifth of the time since the fault ended."""
+"""The minimum and maximum interval between health checks of a recovering group, in seconds.
+
+Within these limits, the interval is one fifth of the time since the fault ended.
+"""
 
 MAX_GROUPS = 50
 """The maximum number of groups checked in one pass. Those with the earliest deadline come first."""
@@ -91,15 +94,17 @@ class PendingResult(Struct):
 
 
 class GroupRecoveryCheck(Struct):
-    """Checks the groups of ended faults until they recover or ``recovery_limit`` expires.
+    """Decides each fault's outcome by polling the affected groups until they recover or ``recovery_limit`` expires.
 
-    If it is unknown whether a group recovered in time, the fault fails. If the group's desired size is unknown, the
+    The fault fails unless the groups are known to have recovered in time. If a group's desired size is unknown, the
     fault is inconclusive instead. Some targets, such as nodes, have no health to check; a reverted fault on such a
     target passes as soon as the groups in its blast radius have recovered.
 
-    ``write`` writes events. ``is_reverting`` returns True while reverts are running; reverts take priority over checks.
-    A result is held back as long as ``waits_for_pods`` returns True for it. If ``measurements`` has probes for the run,
-    the result is also held back until the probes reach a conclusion, which may change the result.
+    - ``write``: writes events to the ledger.
+    - ``is_reverting``: returns True while reverts are running. Reverts take priority over health checks.
+    - ``waits_for_pods``: returns True if an outcome cannot be recorded yet because pods are still being watched.
+    - ``measurements``: the steady-state probes. If a run has probes, its outcomes are not recorded until the probes
+      reach a verdict, which may change those outcomes.
     """
 
     context: MeasureContext
@@ -121,7 +126,10 @@ class GroupRecoveryCheck(Struct):
         return ResultWriter(self.context.event_factory)
 
     def ended(self, updates: Sequence[FaultUpdate]) -> list[AuditEvent]:
-        """Handle faults that have just ended: return any outcomes already known, and monitor the faults without one."""
+        """Start monitoring recovery from the faults that have just ended.
+
+        Return a JUDGED event for each fault whose outcome is already known.
+        """
         new = [update for update in updates if not update[0].judged]
         return self._known(
             [event for open_fault, phase, data in new for event in self._judge_end(open_fault, phase, data)]
@@ -155,14 +163,15 @@ class GroupRecoveryCheck(Struct):
         self.write(*self._known([event for intent, end in new for event in self._take_over(intent, end)]))
 
     def _unwritten(self) -> set[Key]:
-        """Return the ended faults whose result this process will write."""
+        """Return the keys of the faults that have ended, but whose outcome this process has yet to record."""
         with self._lock:
             return self._pending.keys() | self._waiting.keys() | self.measurements.kept()
 
     def pending(self, run: str = "") -> int:
-        """Count the faults that await an outcome and the runs that await a steady-state conclusion.
+        """Return how many results are still outstanding, for one ``run`` or by default for all runs.
 
-        If ``run`` is given, only that run is counted.
+        This is the number of ended faults without an outcome, plus the number of runs whose steady-state probes have
+        not reached a verdict.
         """
         return self.unjudged(run) + self.measurements.pending(run)
 
@@ -207,9 +216,9 @@ class GroupRecoveryCheck(Struct):
             self._checking = False
 
     def release_waiting(self) -> None:
-        """Stop holding back the outcomes that no longer have to wait for pods.
+        """Record the outcomes that were delayed until pods had been listed or had terminated, if that wait is over.
 
-        After ``close``, release all outcomes.
+        After ``close``, no outcome waits for pods. An outcome may still have to wait for steady-state probes.
         """
         with self._lock:
             waiting = dict(self._waiting)
@@ -223,7 +232,10 @@ class GroupRecoveryCheck(Struct):
         self._closed = True
 
     def _known(self, results: Sequence[AuditEvent]) -> list[AuditEvent]:
-        """Return the outcomes that can be written now, and hold back those that must wait for pods or probes."""
+        """Return the outcome events that can be recorded now.
+
+        The rest are stored until the affected pods have been observed and the steady-state probes have finished.
+        """
         waiting = {(event.run, event.target): event for event in results if self.waits_for_pods(event)}
         with self._lock:
             self._waiting |= waiting
@@ -338,7 +350,7 @@ class ResultWriter(Value):
     event_factory: EventFactory
 
     def of_end(self, pending: PendingResult, phase: Phase, data: EndData) -> AuditEvent:
-        """Return the result of a fault that ended without a revert."""
+        """Return the JUDGED event for a fault that ended without being reverted, such as a pod deletion."""
         detail = data.detail
         if phase is Phase.CLOSED and not data.is_forced:
             return self._of_recovery(pending, detail, data.recovered)

@@ -1,4 +1,7 @@
-"""Fill in each workload's ``history`` fact: its past faults, and the commands for injecting another."""
+"""Add a ``history`` entry to each workload's ``Target.facts``.
+
+The entry lists the workload's past faults, and the commands that a user can run to inject a new one.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,9 @@ DAY = timedelta(days=1)
 
 
 def add_history(context: CheckContext, entry: ConfiguredMonkey, targets: Sequence[Target]) -> list[Target]:
-    """Return a monkey's targets with their history, if its selectors request that fact.
+    """Return the targets with their fault history added to ``Target.facts``, if the monkey's selectors request it.
+
+    If the selectors request the latest resilience test, that is added instead.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -107,7 +112,7 @@ def read_faults(
 
 
 def _runs_elsewhere(context: CheckContext, entry: ConfiguredMonkey, now: datetime) -> set[str]:
-    """Return the runs that injected faults in a different cluster from the one that the monkey is connected to."""
+    """Return the ids of recent runs that injected faults into clusters other than this monkey's cluster."""
     if not isinstance(entry.platform, ClusterPlatform):
         return set()
     since = now - (HISTORY_DAYS + 1) * DAY  # a fault starts before it is judged

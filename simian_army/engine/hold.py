@@ -66,7 +66,7 @@ class FaultHolder:
     - ``health`` returns the health of a target's group.
     - ``groups_health`` returns the health of several groups, given their platform and names.
     - ``pod_sources`` maps each platform to the object that reads its pods.
-    - ``has_opted_in`` returns whether a pod that calls the target has opted in to the fault.
+    - ``has_opted_in`` returns whether one of the target's client pods has opted in to the fault.
     """
 
     context: EngineContext
@@ -198,7 +198,11 @@ class FaultHolder:
         return self._ended_runs.get(run, NO_REASON)
 
     def was_stopped(self, held: HeldFault) -> bool:
-        """Return True if a reversible fault is being reverted early, or if an irreversible fault's run was stopped."""
+        """Return True if the fault was stopped early.
+
+        For a reversible fault, this means that its revert was triggered before its deadline. For an irreversible fault,
+        it means that its run was stopped.
+        """
         if not self._is_reversible(held):
             return bool(self.why_ended(held.run.id))
         with self._lock:
@@ -228,7 +232,10 @@ class FaultHolder:
         return [held for held in self.open(run) if self._is_reversible(held)]
 
     def elsewhere(self, run: str = "") -> list[tuple[HeldFault, str]]:
-        """Return the faults whose cluster, account or server this process is not connected to, each with a reason."""
+        """Return the faults that this process cannot revert because they are in another cluster, account or server.
+
+        Each fault is paired with an explanation. If ``run`` is given, only that run's faults are returned.
+        """
         with self._lock:
             found = [(open_fault.held, open_fault.elsewhere) for open_fault in self._open.values()]
         return [(held, reason) for held, reason in found if reason and run in ("", held.run.id)]
@@ -243,10 +250,11 @@ class FaultHolder:
             return len(self.held(run)) > len(self.elsewhere(run))
 
     def end(self, run: str, reason: Reason | str, target: str = "") -> int:
-        """Request the revert of a run's faults, or only of its fault on ``target``. An empty ``run`` means all runs.
+        """Request that a run's faults be reverted now, and return how many faults that affects.
 
-        If no ``target`` id is given, the affected runs also stop injecting faults. A plain string ``reason`` is the
-        explanation supplied by the user or game day that made the request. Return the number of faults to be reverted.
+        An empty ``run`` means all runs. If a ``target`` id is given, only the fault on that target is reverted.
+        Otherwise, the run also stops injecting new faults. ``reason`` may be a plain string, such as an explanation
+        from a user or a game day.
         """
         reason = Reason(Code.REQUESTED, reason) if isinstance(reason, str) else reason
         with self._lock:
@@ -264,7 +272,7 @@ class FaultHolder:
         return len(chosen)
 
     def drop(self, held: HeldFault) -> None:
-        """Stop reverting a fault that a person has force-closed."""
+        """Forget a fault that an operator has force-closed, and stop trying to revert it."""
         with self._lock:
             self._open.pop(held.key, None)
         self.release(held)

@@ -11,7 +11,10 @@ from simian_army.engine.context import EngineContext
 from simian_army.engine.hold import FaultHolder
 
 LEASE_MARGIN = 2.0
-"""Seconds by which the lease must outlast the longest platform call, so that only one leader injects."""
+"""A safety margin, in seconds, that keeps the leader lease from expiring during an injection.
+
+A fault is injected only if the time left on the lease covers the timeout of a platform call plus this margin.
+"""
 
 
 class Injection(Value):

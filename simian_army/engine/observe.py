@@ -23,13 +23,13 @@ EFFECT_TIMEOUT = 15.0
 LOOK_EVERY = 0.5  # seconds
 
 LONGEST_SHUTDOWN = 60.0
-"""The maximum extra wait, in seconds, if the target has to shut down first."""
+"""The maximum extra time to wait for a fault's effect, in seconds, for example while the target shuts down."""
 
 
 MAX_EFFECT_CHECKS = 10.0
-"""The maximum number of effect checks per second, across all active faults.
+"""The maximum number of checks per second, across all active faults, that a fault is still in effect.
 
-Below this rate, a fault's effect is checked every time that its target's opt-in is rechecked.
+As long as this limit allows, each fault's effect is checked whenever its target's opt-in is rechecked.
 """
 
 
@@ -106,12 +106,18 @@ def _observe(kind: FaultKind, held: HeldFault) -> Evidence:
 
 
 def is_followed(context: CheckContext, fault: Fault) -> bool:
-    """Return True if the fault is irreversible and takes effect so slowly that the ``FaultHolder`` must poll."""
+    """Return True for a slow, irreversible fault, such as a database failover.
+
+    The ``FaultHolder`` polls for the effect of such a fault in the background.
+    """
     options = context.kinds.options[fault.kind]
     return options.effect_takes is not None and not options.reversible
 
 
 def seconds_to_recover(context: MeasureContext, fault: Fault) -> float:
-    """Return how long this fault's groups may take to recover, including the time that the platform needs."""
+    """Return the seconds allowed for recovery from this fault.
+
+    This is ``recovery_limit``, plus the time that a slow fault, such as a database failover, needs to take effect.
+    """
     takes = context.kinds.options[fault.kind].effect_takes if fault.kind in context.kinds else None
     return context.recovery_limit.total_seconds() + (takes(fault) if takes else 0.0)

@@ -19,22 +19,23 @@ from simian_army.core.values import Value, replace
 from simian_army.engine.advice import CommandBuilder, changes
 
 DRY_RUN = "dry-run"
-"""The guard name that is reported when a dry run stops an allowed fault. This check runs after all real guards."""
+"""The name of the check that denies faults in a dry run. It is reported like a guard, and runs after all guards."""
 
 NAMED = 20
 """The maximum number of reasons that a summary lists. The rest are counted together."""
 
 
 class CheckedFault(Value):
-    """One selected fault and its verdicts.
+    """A selected fault, together with the guards' verdicts on it.
 
     - ``taken``: True if the fault was allowed. It was then injected, unless this is a dry run or it awaits approval.
     - ``waits``: the deadline for its approval; None if it is not waiting for one.
-    - ``scene``: the scene in which the guards allowed it; None once the run has finished handling the fault.
+    - ``scene``: the data on which the guards based their decision to allow it; None once the run has finished handling
+      the fault.
     - ``approved``: who approved it, if approval was needed.
     - ``warnings``: the warnings to show before it is injected.
-    - ``tested``: snapshots of the workloads that must recover from it. ``identity``: where those workloads run, if
-      known.
+    - ``tested``: snapshots of the workloads that must recover from it.
+    - ``identity``: the cluster or account in which those workloads run, if known.
     - ``planned_tests``: the resilience tests to run, if the fault creates a test pod.
     """
 
@@ -68,7 +69,8 @@ class Candidates(Value):
     """The result of screening a monkey's targets. It records which are eligible, and why the others are not.
 
     - ``spared``: the number of denied targets, by guard and reason.
-    - ``around``: all found targets if the run is restricted to one target or group; otherwise empty.
+    - ``around``: set only if the run is restricted to one target or group. It then holds all of the monkey's targets,
+      so that percentages are still based on the full set.
     - ``unwilling``: the groups in which no member has opted in.
     """
 

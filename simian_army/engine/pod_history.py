@@ -20,10 +20,10 @@ _NOT_OBSERVED = ("Unknown", "ContainerStatusUnknown")
 
 
 class Restart(Value):
-    """One or more terminations of a container.
+    """One or more restarts of a container.
 
-    ``count`` is the number of terminations, and ``termination`` describes the most recent one. ``is_updated`` is True
-    if the pod's spec was changed, which restarts containers even though they have not failed.
+    ``count`` is the number of restarts, and ``termination`` describes how the container last exited. ``is_updated`` is
+    True if the pod's spec was changed, in which case the restart does not indicate a failure.
     """
 
     at: datetime
@@ -42,7 +42,11 @@ class Restart(Value):
 
 
 class PodHistory(Struct):
-    """The history of one pod. ``readiness`` lists its readiness changes; ``first`` is its state at time ``seen``."""
+    """The history of one pod.
+
+    ``seen`` is when the pod was first observed, and ``first`` is its state at that time. ``readiness`` has a
+    ``(time, is_ready)`` pair for each change in readiness.
+    """
 
     first: PodState
     latest: PodState
@@ -101,7 +105,10 @@ class PodHistory(Struct):
         return [self.event(PodChange.EVICTED, self.leaving), replace(end, seconds=seconds)]
 
     def arrival(self, since: datetime) -> list[PodEvent]:
-        """Return an event for the moment when the pod first became ready, if the pod is no older than ``since``."""
+        """Return a ``REPLACEMENT_READY`` event for the moment when a new pod first became ready.
+
+        The list is empty if the pod was created before ``since``, or has never been ready.
+        """
         times = [at for at, is_ready in self.readiness if is_ready] if self.created >= since else []
         return [self.event(PodChange.REPLACEMENT_READY, max(at, self.seen)) for at in times[:1]]
 
@@ -116,9 +123,8 @@ class WorkloadHistory(Struct):
     """A ``PodListener`` that records the history of one workload's pods. Hold ``lock`` while reading it.
 
     - ``pods``: each pod's history, by uid.
-    - ``ready``: the time and new count of each change in the number of ready pods; empty until the pods are first
-      listed.
-    - ``gaps``: what could not be read, and when that last happened.
+    - ``ready``: the number of ready pods over time, as ``(time, count)`` pairs; empty until the pods are first listed.
+    - ``gaps``: maps each read error to the time when it last occurred.
     - ``restarted``: the pods that have restarted, by uid. ``restarts`` grows with each restart.
     """
 
@@ -155,10 +161,11 @@ class WorkloadHistory(Struct):
             self.gaps[gap] = self.clock.now()
 
     def lowest_ready(self, since: datetime, *, is_late: bool = False) -> int | None:
-        """Return the lowest number of ready pods since the given time; None if the pods were never listed.
+        """Return the lowest number of ready pods since the given time, or None if the pods were never listed.
 
-        Some pods may have become ready between ``since`` and the first listing. The count assumes the worst case: that
-        they were all unready at once. Set ``is_late`` to drop this assumption if the first listing came much later.
+        If the pods were first listed after ``since``, the count for that gap is a worst-case estimate: all pods that
+        became ready during the gap are assumed to have been unready at the same time. Pass ``is_late=True`` to skip the
+        estimate when the gap is too long for it to be meaningful.
         """
         before = [count for at, count in self.ready if at < since]
         counts = [*before[-1:], *(count for at, count in self.ready if at >= since)]
@@ -167,9 +174,10 @@ class WorkloadHistory(Struct):
         return min(counts, default=None)
 
     def was_replaced_unseen(self, since: datetime) -> bool:
-        """Return True if a pod appears to have been replaced before the pods were first listed.
+        """Return True if a pod seems to have been replaced before the watch began.
 
-        That is the case if all pods in that listing were ready or terminating, and one was created after ``since``.
+        This is inferred from the first listing of the pods. Ignoring terminating pods, all were already ready, and at
+        least one had been created at or after ``since``.
         """
         listed = [pod for pod in self.pods.values() if pod.seen <= self.ready[0][0] and not pod.first.is_leaving]
         return all(pod.first.is_ready for pod in listed) and any(pod.created >= since for pod in listed)

@@ -18,14 +18,18 @@ POD_LABELS = "spec.template.metadata.labels"
 DEFAULT_USE, DEFAULT_FAULT = "chaos", "pod-evict"
 BUDGET = "budget"
 MANY = 1000
-"""A stand-in for the namespace's pod count, which is not read here. Large enough that 1 % is at least one pod."""
+"""The assumed number of pods in a namespace, since this module does not list them.
+
+The number is large enough that a budget of 1% allows at least one pod.
+"""
 
 
 class PodMonkey(Value):
     """A configured monkey that injects faults into pods.
 
-    ``selects`` returns whether the monkey selects a pod. ``denial`` checks a fault with the guards that need only the
-    target, and returns the first denial, if any.
+    - ``selects(pod)`` returns whether the pod matches the monkey's selectors.
+    - ``denial(fault)`` returns the first guard verdict that denies the fault, or None. It runs only the guards that can
+      decide from the target alone.
     """
 
     entry: ConfiguredMonkey
@@ -84,7 +88,7 @@ def budget_denial(context: CheckContext, scene: Scene) -> Verdict | None:
 
 
 def commands_for(monkeys: Sequence[PodMonkey], pod: Target, workload: Target) -> Mapping[str, str]:
-    """Map each fault kind that a monkey may inject into this workload's pod to the command that injects it."""
+    """Return the `simian once` commands that a user could run against this workload, keyed by fault kind."""
     name = f"{workload.scope}/{workload.name}"
     return {
         kind: simian("once {} --fault {} --target {}", monkey, kind, name)
@@ -95,7 +99,10 @@ def commands_for(monkeys: Sequence[PodMonkey], pod: Target, workload: Target) ->
 
 
 def _faults_for(monkeys: Sequence[PodMonkey], pod: Target) -> Iterator[tuple[str, str, bool]]:
-    """Yield each fault kind, the monkey that may inject it, and whether that monkey injects several fault kinds."""
+    """Yield ``(fault kind, monkey name, is_one_of_several)`` for each fault that may be injected into the pod.
+
+    ``is_one_of_several`` is True if the monkey also has other fault kinds.
+    """
     for monkey in monkeys:
         entry = monkey.entry
         if entry.platform.name == pod.platform and monkey.selects(pod):
@@ -106,9 +113,9 @@ def _faults_for(monkeys: Sequence[PodMonkey], pod: Target) -> Iterator[tuple[str
 
 
 def matcher_of(selector: Selector) -> Callable[[Target], bool]:
-    """Return a predicate that tests a target of the selector's kind against the selector.
+    """Return a function that tests whether a target matches the selector. The target's kind is not checked.
 
-    A selector by node or zone matches nothing, because the placement of a workload's pods is unknown here.
+    A selector that filters by node or zone never matches, because a manifest does not show where the pods run.
     """
     scopes, names, matches = Scopes((selector.scopes,)), Scopes((selector.names,)), compile_query(selector.labels)
     # Test labels first: they are the most selective, and this runs for thousands of pods.

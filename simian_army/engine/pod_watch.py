@@ -38,11 +38,11 @@ Key: TypeAlias = tuple[str, str]
 
 
 class WatchedFault(Struct):
-    """The state of the pod watch for one fault, which was injected at the time ``injected``.
+    """Tracks the pods that one fault affects. ``injected`` is the time of the injection.
 
-    - ``groups``: the affected workloads. ``callers``: None until they are known.
+    - ``groups``: the affected workloads. ``callers``: the workloads that call them; None until those have been found.
     - ``stopped``: the pods (by uid) and workloads whose containers the fault is meant to stop.
-    - ``removable``: the pods that the fault makes unavailable and is therefore allowed to evict.
+    - ``removable``: the pods that the fault is expected to take down, and so may evict.
     - ``reading``: locked while a thread reads pods for this fault.
     - ``judged``: when the fault's outcome was first known. ``finished``: when the outcome was recorded.
     """
@@ -164,7 +164,7 @@ class PodWatch(Struct):
         return due and self._checking.acquire(blocking=False)
 
     def check(self) -> None:
-        """Revert each fault for which a watched pod has crashed."""
+        """Look for new crashes among the watched pods, and revert the faults that affect the crashed pods."""
         try:
             for watched in list(self._faults.values()):
                 with self._lock:
@@ -178,7 +178,11 @@ class PodWatch(Struct):
             self._checking.release()
 
     def must_wait(self, event: AuditEvent) -> bool:
-        """Return True if a passing outcome cannot be recorded until the pods have been listed or have terminated."""
+        """Return True if it is too early to record that a fault has passed.
+
+        A passing outcome waits, for up to ``MAX_WAIT``, until the watched pods have been listed and any evicted pods
+        have terminated.
+        """
         watched, now = self._faults.get((event.run, event.target)), self.context.clock.now()
         if watched is None or OutcomeData.of(event).outcome != CLEAN:
             return False

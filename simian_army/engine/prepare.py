@@ -18,9 +18,10 @@ UNKNOWN = Health(None, 0, 0, "unknown")
 
 
 def prepare_fault(context: CheckContext, entry: ConfiguredMonkey, checked: CheckedFault) -> CheckedFault:
-    """Add the tested workloads, the undo data and any warnings to an allowed fault.
+    """Prepare an allowed fault for injection, without changing the target.
 
-    The target is not changed. A denied fault is returned as it is.
+    Return a copy of ``checked`` with the undo data, any warnings, and snapshots of the workloads that must recover. A
+    fault that was already denied is returned unchanged.
     """
     if not checked.taken or checked.scene is None:
         return checked
@@ -62,12 +63,12 @@ def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Sc
 
 
 def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
-    """Return snapshots of the tested workloads: the fault's target and the given groups.
+    """Return the images and revision of each workload that the fault tests: the target's own, and those in ``groups``.
 
-    A target that only routes traffic to those groups, such as a Service, is omitted.
+    The target is omitted if it only routes traffic to those groups, as a Service does.
 
-    Unless a rollout is in progress, the snapshot uses the workload's revision number, which is more useful to readers
-    than the pod's revision label.
+    For the target, the workload's revision number is used because it is easier to read than the pod's revision label.
+    During a rollout, the label is used instead.
     """
     own, health = Subject.of(scene.fault.target), scene.health
     if health and health.revision and not health.moving:

@@ -114,9 +114,11 @@ def recheck_limits(
 def record_run(
     context: EngineContext, run: Run, selection: Selection, gaps: Sequence[str] = (), *, reports: bool = False
 ) -> bool:
-    """Record the start of a run, its selection, whether it is read-only, and any scopes that could not be read.
+    """Record in the ledger that a run has started, with a summary of its selection.
 
-    Return False if this or another process has already started the monkey's run for this time.
+    ``gaps`` are the namespaces, regions or servers that could not be read. ``reports`` is True for a read-only monkey.
+
+    Return False if the ledger already has a run of this monkey for the same scheduled time.
     """
     candidates = selection.candidates
     data = RunData(
@@ -154,7 +156,10 @@ def record_find_error(context: EngineContext, run: Run, error: Exception) -> Non
 def record_opt_ins(
     context: EngineContext, entry: ConfiguredMonkey, candidates: Candidates, *, is_complete: bool
 ) -> None:
-    """Record the groups that have newly opted in and, if all targets were seen, those that have opted out."""
+    """Record in the ledger which groups have newly opted in or out.
+
+    Opt-outs are recorded only if ``is_complete`` is True, which means that the run saw all of the monkey's targets.
+    """
     history = context.due_after.opted
     history.remember(candidates.eligible, context.event_factory, entry.name)
     if is_complete:  # a run for a single target does not see the other members of its group

@@ -30,9 +30,9 @@ FINISHED = Reason(Code.COMPLETED, "the tests have finished")
 
 
 class ResilienceRun(Struct):
-    """The resilience tests in progress for one workload. Implements ``Progress``.
+    """Tracks the resilience tests that are running for one workload. Implements the ``Progress`` protocol.
 
-    ``is_ending`` returns whether the test pod is being reverted.
+    ``is_ending`` returns True once cleanup of the test pod has been requested.
     """
 
     context: EngineContext
@@ -83,9 +83,9 @@ class ResilienceRun(Struct):
 
 
 class ResilienceRuns(Struct):
-    """Runs the resilience tests of this process, each in a separate thread.
+    """Runs resilience tests in the background, with one thread for each test pod.
 
-    ``end`` is the callback that ends a test's fault (``FaultHolder.end``).
+    ``end`` is ``FaultHolder.end``. It is called when the tests finish, to have the test pod deleted.
     """
 
     context: EngineContext

@@ -108,9 +108,10 @@ class OpenFault(Struct):
                 self.end(Reason(Code.NO_EFFECT, f"the fault had no effect: {evidence.detail}"))
 
     def note_ending(self, evidence: Evidence) -> None:
-        """Set ``end_reason`` from ``evidence``, which is the fault kind's report of how the fault ended.
+        """Set ``end_reason`` from the fault kind's own report (``evidence``) of how the fault ended.
 
-        Only a steady-state failure overrides an earlier unplanned cause, such as a halt.
+        If the fault is already ending for an unplanned reason, such as a halt, that reason is kept unless the report
+        shows a steady-state failure.
         """
         is_harm = evidence.ending == BROKEN and self.end_reason.code is not Code.STEADY_STATE_BROKEN
         if not is_harm and self.end_reason and self.end_reason.code not in AS_PLANNED:
@@ -165,10 +166,10 @@ def batches(faults: Iterable[F], kinds: FaultKinds) -> list[list[F]]:
 
 
 def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_address: bool = False) -> list[Evidence]:
-    """Try once to revert these faults. Return the evidence for each in order, or an empty list if the batch failed.
+    """Try once to revert these faults. Return one result per fault, or an empty list if the whole batch failed.
 
-    A revert counts as successful only if it reached the cluster where the fault was injected. See ``confirm_reverts``
-    for ``by_address``.
+    A revert counts as successful only if it was sent to the cluster where the fault was injected. With ``by_address``,
+    that cluster may be identified by its server address and CA instead of its uid.
     """
     faults = [(revertible.held.fault, revertible.held.mark) for revertible in batch]
     name, together = batch[0].held.fault.kind, len(faults) > 1
@@ -186,9 +187,10 @@ def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_addr
 
 
 def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
-    """Return a revert's result, or a failure if a plug-in reports success but the fault is still in effect.
+    """Double-check a plug-in's revert. Return ``result``, or a failure if the fault is still in effect.
 
-    Plug-ins often mistake a missing mark for proof of a revert. Built-in faults verify the target's state themselves.
+    Plug-ins often report success just because the fault's mark is gone from the target. Built-in faults are not
+    double-checked, because they verify the target's state themselves.
     """
     if not result.holds or type(kind).__module__.startswith("simian_army.faults."):
         return result

@@ -23,9 +23,9 @@ OPT_IN = "opt-in"
 """The name of the guard that checks the consent of a target's owner."""
 
 GUARD = "applies"
-"""The guard name that is reported when a fault does not apply to a target.
+"""The value of ``Verdict.guard`` for denials that do not come from any single guard.
 
-It is also used for a denial that combines the denials of several different guards.
+It is used when a fault does not apply to a target, and when denials from different guards are merged into one.
 """
 
 
@@ -109,7 +109,10 @@ def _once_for_each_group(
 
 
 def _is_refused_by_owner(denial: Verdict, target: Target) -> bool:
-    """Return True if the target was denied for not opting in, rather than for having unreadable labels."""
+    """Return True if the target was denied because its owner has not opted in.
+
+    The ``opt-in`` guard also denies a target if labels could not be read. That case returns False.
+    """
     return denial.guard == OPT_IN and all(level.labels is not None for level in target.levels)
 
 

@@ -80,7 +80,11 @@ class Selection(Value):
 
 
 class RunRules(NamedTuple):
-    """The constraints on one run: overdue groups, the target limit, and how often each group gets a fault."""
+    """The rules for selecting one run's targets.
+
+    ``due`` lists the groups that are overdue for a fault, ``exposure`` limits the number of targets, and ``pacing``
+    sets how often each group gets a fault.
+    """
 
     due: Due
     exposure: Exposure
@@ -99,9 +103,9 @@ def select_targets(context: SelectContext, entry: ConfiguredMonkey, run: Run, ca
 def only_announced(
     context: CheckContext, entry: ConfiguredMonkey, selection: Selection, announced: AnnouncedScope
 ) -> Selection:
-    """Drop every target whose owner was not notified of this run.
+    """Restrict the selection to the targets whose owners were notified of this run in advance.
 
-    The number of faults is still calculated from all targets, as it was when the run was announced.
+    The number of faults to inject is not recalculated, so it is still based on all targets, as in the announcement.
     """
 
     def announced_only(proposals: Iterable[Fault | Finding]) -> Iterator[Fault | Finding]:
@@ -131,10 +135,10 @@ def pace_of(entry: ConfiguredMonkey, members: Sequence[Target]) -> Pace | str | 
 
 
 class SelectedFaults:
-    """Iterates over the selected faults until enough of them have been allowed.
+    """Iterates over a run's proposed faults, and stops once the guards have allowed as many as the run needs.
 
-    Call ``count`` with each fault's result before requesting the next fault. Faults are generated only as needed,
-    because ordering ten thousand targets is slow.
+    After checking each fault, call ``count`` to report whether it was allowed. Faults are generated lazily, because
+    putting ten thousand targets in order up front would be slow.
     """
 
     def __init__(self, selection: Selection) -> None:

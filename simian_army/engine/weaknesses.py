@@ -1,4 +1,7 @@
-"""Read the unresolved weaknesses of workloads from the ledger, for `simian conform` and `simian why`."""
+"""Look up the weaknesses that resilience tests have found and that have not been fixed yet.
+
+They are read from the ledger, and shown by `simian conform` and `simian why`.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from simian_army.results.resilience import OpenWeakness, patch_command, read_tes
 def find_weaknesses(
     context: CheckContext, platforms: Mapping[str, Platform], exemptions: Sequence[Json]
 ) -> list[Finding]:
-    """Return a finding for each unresolved weakness of a workload that still exists.
+    """Return a finding for each unresolved weakness that a resilience test found. Deleted workloads are skipped.
 
     Raises:
         LedgerError, PlatformError: the ledger or the workloads cannot be read.

@@ -24,7 +24,9 @@ BOOKMARK = 2.0  # a bookmark event is sent this many seconds before the watch ti
 def watch(
     cluster: Cluster, route: Route, query: dict[str, str], wanted: str, stopping: threading.Event
 ) -> Iterator[Json]:
-    """Return an iterator that yields the request's matching watch events as they occur.
+    """Start a watch, and return an iterator that yields each matching event as it occurs.
+
+    ``wanted`` is the response format that the client requested, such as metadata only.
 
     Raises:
         ApiError: 400 if the query is invalid; 410 if the version is too old.
@@ -76,7 +78,10 @@ def _events(request: _Watch, first: list[tuple[str, Json]], changes: queue.Simpl
 
 
 def _version(cluster: Cluster, changes: queue.SimpleQueue[StoreEvent]) -> int:
-    """Return the cluster's resource version, or 0 if some changes have not been sent to the watcher yet."""
+    """Return the cluster's current resource version if the watcher is up to date.
+
+    Return 0 if ``changes`` still holds events that have not been sent to the watcher.
+    """
     with cluster.lock:
         return cluster.store.version if changes.empty() else 0
 

@@ -156,7 +156,7 @@ def delete_all(cluster: Cluster, route: Route, request: Request, wanted: str) ->
 
 
 def evicted(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]:
-    """Handle a POST of an Eviction.
+    """Handle a POST to a pod's ``eviction`` subresource.
 
     Raises:
         ApiError: 400, 404, 409, 415, 429.
@@ -175,7 +175,7 @@ def evicted(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json
 
 
 def review(request: Request, resource: Resource) -> tuple[int, Json]:
-    """Handle a request in which the caller checks its own permissions. This server allows everything.
+    """Handle a permission check, such as ``kubectl auth can-i``. This server allows everything.
 
     Raises:
         ApiError: 400, 415.

@@ -127,7 +127,7 @@ class Api:
     async def update(self, names: tuple[str, ...], body: bytes) -> Reply:
         """Change a proxy's addresses, or enable or disable it.
 
-        A restart closes its connections but keeps its toxics.
+        Changing an address restarts the proxy, which closes its connections but keeps its toxics.
         """
         proxy = self._proxy(names)
         settings = object_of(value_of(body), "a proxy")
@@ -206,7 +206,11 @@ _ROUTES: Mapping[tuple[str, ...], Mapping[str, _Route]] = {
 
 
 def _find_routes(path: str) -> tuple[Mapping[str, _Route], tuple[str, ...]]:
-    """Return a path's handlers by HTTP method, and the proxy and toxic names in the path."""
+    """Match a URL path against the API's routes.
+
+    Return the route's handlers, keyed by HTTP method, and any proxy and toxic names taken from the path. Both are empty
+    if no route matches.
+    """
     steps = tuple(path[1:].split("/"))
     for pattern, routes in _ROUTES.items():
         pairs = list(zip(pattern, steps, strict=False))

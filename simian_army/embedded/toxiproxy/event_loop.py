@@ -91,7 +91,7 @@ class Listener:
         return name[0], name[1]
 
     async def close(self) -> None:
-        """Stop listening, and close every connection. Does nothing if it is not open."""
+        """Stop listening, and close every connection. Does nothing if the listener is not open."""
         if self._socket is None:
             return
         asyncio.get_running_loop().remove_reader(self._socket.fileno())

@@ -41,7 +41,7 @@ def value_of(body: bytes) -> Any:
 
 
 def object_of(value: Any, what: str) -> Json:
-    """Return a JSON object's members by lower-case name. A null value is treated as an empty object.
+    """Check that ``value`` is a JSON object, and return it with lower-case keys. Null counts as an empty object.
 
     ``what`` is the object's name in error messages.
 
@@ -99,7 +99,9 @@ def integer(members: Mapping[str, Any], name: str, default: int = 0) -> int:
 
 
 def float32(members: Mapping[str, Any], name: str, default: float) -> float:
-    """Return the numeric member called ``name``, rounded to a 32-bit float with as few digits as possible.
+    """Return the number in ``members[name]``, rounded to 32-bit precision.
+
+    The result uses the shortest decimal form of that 32-bit float: 0.1 rather than 0.10000000149.
 
     Raises:
         ApiError: the value is not a number, or is too large.

@@ -1,4 +1,7 @@
-"""Forward data through the active toxics, in one direction of a connection to the embedded toxiproxy."""
+"""Forward a connection's data in the embedded toxiproxy, applying toxics (network effects such as latency).
+
+Each direction of a connection is handled separately.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,10 @@ _MS = 1000
 
 @dataclass(slots=True)
 class _Chunk:
-    """The bytes from one socket read. ``since`` is the event loop time from which the next delay is measured."""
+    """The bytes from one socket read.
+
+    ``since`` is a time on the event loop's clock. The next toxic that delays the chunk counts from that time.
+    """
 
     data: bytes
     since: float

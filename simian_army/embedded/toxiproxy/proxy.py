@@ -42,7 +42,7 @@ class Proxy:
         }
 
     def differs(self, listen: str, upstream: str) -> bool:
-        """Return True if these addresses differ from the proxy's own, which requires a restart.
+        """Return True if ``listen`` or ``upstream`` differs from the current setting, so the proxy must restart.
 
         Raises:
             ApiError: the address cannot be used.

@@ -20,9 +20,10 @@ RANDOM_SEED = 20261123  # the same seed selects the same connections
 
 
 class ToxiServer(EmbeddedServer):
-    """An embedded toxiproxy server. ``seed`` holds its initial proxies in the API's format; port 0 selects a free port.
+    """An embedded toxiproxy server.
 
-    ``writes`` records every handled write request.
+    ``seed`` lists the proxies to create at startup, in the JSON format of the toxiproxy API. Port 0 selects a free
+    port. The ``writes`` attribute records every write request that the server has handled.
     """
 
     def __init__(self, seed: Sequence[Mapping[str, Any]] = (), *, port: int = 0, clock: Clock | None = None) -> None:

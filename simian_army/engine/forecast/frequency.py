@@ -1,4 +1,8 @@
-"""Estimate how often each group gets a fault: in the planned period, and on average over all random seeds."""
+"""Estimate how often each group gets a fault.
+
+Two figures are calculated: the number of faults in the forecast, and the average to expect regardless of the random
+seed.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +31,13 @@ class Frequency(Value):
 class FrequencyEstimate(Struct):
     """Estimates how often each group gets a fault, from the forecasts of many runs.
 
-    Each run picks its targets at random, so the estimate divides a fault's probability evenly among all eligible
-    targets. If the monkey selects one target from each group, the probability is divided among the groups instead. If
-    the monkey sets a rate for each group, the groups are weighted by those rates. A group gets no share if it has no
-    planned fault and is permanently denied by a guard.
+    Runs pick their targets at random, so each forecast fault is shared among everything that could have been picked:
+
+    - By default, every eligible target gets an equal share.
+    - If the monkey selects one target per group, every group gets an equal share.
+    - If the monkey sets a rate for each group, the shares are proportional to those rates.
+
+    A group is left out if a guard permanently denies its faults and the forecast has no fault for it.
     """
 
     temporary: frozenset[str] = frozenset()
@@ -57,10 +64,10 @@ class FrequencyEstimate(Struct):
         self._shares[key] = self._shares.get(key, 0.0) + len(run.faults)
 
     def add_refused(self, checked_fault: CheckedFault) -> None:
-        """Exclude a denied fault's group from the estimate, unless the denial is temporary.
+        """Record a denied fault. If the denial is permanent, the target's group is left out of the estimate.
 
-        A denial by one of the ``temporary`` guards still counts as permanent if the suggested fix is of type ``other``
-        (for example, adding replicas).
+        A denial is temporary if its guard is listed in ``self.temporary``. The exception is a denial whose
+        ``fix.change`` is ``"other"``: the user has to act first, for example by adding replicas.
         """
         self._tried.add(group_label(checked_fault.fault.target))
         for verdict in denials(checked_fault.verdicts):

@@ -1,4 +1,4 @@
-"""Simulate the ledger at a future time, assuming that every fault injected before then passes."""
+"""Simulate what the ledger will contain at a future time, assuming that targets recover from every fault."""
 
 from __future__ import annotations
 
@@ -15,17 +15,19 @@ from simian_army.core.targets import places_of
 from simian_army.core.values import replace
 
 BEGUN = timedelta(seconds=1)
-"""The simulated delay between a run's scheduled time and the start of its fault, as in the real ledger."""
+"""A simulated fault starts this long after its run's scheduled time, because real faults also start slightly later."""
 
 WHOLE = timedelta(minutes=1)
 """The assumed recovery time of a group."""
 
 
 class SimulatedFault(Struct):
-    """A simulated fault that is active until ``ends``.
+    """A fault in a forecast.
 
-    If ``hides`` is set, the target is omitted from target listings until then. ``judged`` is the time at which the
-    target's group recovers, and ``known`` is True once the outcome has been recorded.
+    - ``ends``: when the fault ends.
+    - ``judged``: when the target's group is assumed to have recovered.
+    - ``hides``: True if the target is left out of target listings while the fault is active.
+    - ``known``: True once the fault's outcome has been recorded in the simulated ledger.
     """
 
     attempt: Attempt
@@ -36,10 +38,11 @@ class SimulatedFault(Struct):
 
 
 class SimulatedLedger(Struct):
-    """Simulates the ledger at the time ``now``, which only moves forward. Nothing is written to the real ledger.
+    """A simulated ledger for forecasts. It reads from the real ledger, but never writes to it.
 
-    ``since`` is how far back the real history is needed. Faults that are currently active end at their deadline, or
-    within a minute if they are momentary.
+    ``now`` is the simulated time, which only moves forward. Real faults are loaded from the time ``since`` onwards.
+    Those that are still active are assumed to end at their deadline, or within a minute if they have no duration (a pod
+    deletion, for example).
     """
 
     real: Ledger
@@ -127,9 +130,9 @@ class SimulatedLedger(Struct):
         return sorted([*past, *opened], key=lambda attempt: attempt.at)
 
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
-        """Return the INTENDED event of each fault without an outcome.
+        """Return an ``(INTENDED event, None)`` pair for each fault that has no outcome yet.
 
-        Unlike ``Ledger.without_outcome``, this pairs each event with None instead of the event that ended the fault.
+        In ``Ledger.without_outcome``, the second item is the event that ended the fault. The simulation omits it.
         """
         begun = [_event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open]
         return [*((event, None) for event in begun), *self._stuck()]
@@ -152,7 +155,7 @@ class SimulatedLedger(Struct):
         return [*real, *earlier, *(event for event in simulated if event.run in runs)]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return the real ledger's ``last_bad_outcome`` for this monkey, since simulated faults never fail."""
+        """Look up the monkey's last failed fault in the real ledger. Simulated faults never fail."""
         return self.real.last_bad_outcome(entry)
 
     def with_key(self, beginning: str, *, after: int = 0) -> Sequence[AuditEvent]:

@@ -31,9 +31,9 @@ class Forecast:
 
     - ``faults``: the faults that would be injected. ``refused``: those that would be denied.
     - ``due``: the groups that have priority because they have gone too long without a fault.
-    - ``exposure``: the limit that the monkey's stages set.
+    - ``exposure``: how many targets the monkey may select at its current stage.
     - ``rates``: each group's average number of faults per run; None if faults are spread evenly over all targets.
-    - ``exact``: True unless an earlier run would cause one of the targets to be replaced.
+    - ``exact``: False if an earlier fault would replace a target, such as a pod, so the real run may pick differently.
     - ``reports_only``: True if the monkey is read-only.
     """
 

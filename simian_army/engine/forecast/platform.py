@@ -15,7 +15,7 @@ from simian_army.core.protocols import BlastRadius, FaultKind, Platform
 from simian_army.core.values import Value, replace
 
 READS = 2000
-"""The maximum number of targets that are read in full. For the rest, a forecast uses only listing data."""
+"""The maximum number of targets that a forecast reads individually. For the rest, it relies on the list response."""
 
 Answer = TypeVar("Answer")
 
@@ -38,7 +38,7 @@ class CachedPlatform(Struct):
         return self.platform.name
 
     def knows(self, target: Target) -> bool:
-        """Return True if the target's full state has been read, or fewer than ``most`` targets have been read."""
+        """Return True if the target's full state is cached, or can still be read without exceeding the read limit."""
         return target.id in self._read or len(self._read) < self.most
 
     def once(self, key: Hashable, read: Callable[[], Answer]) -> Answer:
@@ -110,11 +110,14 @@ class PreparedFault(Value):
         return partial(self._read_warnings, found) if name == "warnings" else found
 
     def blast_radius(self, fault: Fault) -> BlastRadius:
-        """Return the fault's blast radius, or None if the forecast does not read this target's full state."""
+        """Return the fault's blast radius, or None if reading the target would exceed the forecast's read limit."""
         return self.kind.blast_radius(fault) if self.cached_platform.knows(fault.target) else None
 
     def prepare(self, fault: Fault) -> Json | None:
-        """Prepare the fault, or return None if the target has an active fault or too many targets have been read."""
+        """Call the fault kind's ``prepare``, and return its undo data. The result is cached.
+
+        Return None if the target has an active fault, or if reading it would exceed the forecast's read limit.
+        """
         if not self._may_read(fault):
             return None
         return self.cached_platform.once(self._key("prepare", fault), lambda: self.kind.prepare(fault))

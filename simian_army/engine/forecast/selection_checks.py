@@ -1,6 +1,7 @@
-"""Guard-like checks that explain, for `simian why`, whether a monkey would select from a group.
+"""Checks that let `simian why` explain why a monkey would skip a group. They have the same interface as guards.
 
-A monkey's mode sets how many targets a run selects, and its pace sets how often each group gets a turn.
+Two settings can cause a skip: the monkey's mode (how many targets a run selects) and its pace (how often each group
+gets a fault).
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ class PaceCheck(Value):
 class EmptyModeCheck(Value):
     """Deny faults while the monkey's `mode` selects nothing, such as 10% of 6 pods.
 
-    A manual run at the time ``now`` is still allowed, because it can name its target.
+    An immediate manual run is still allowed, because the user can choose the target with `--target`.
     """
 
     name: ClassVar[str] = "mode"
@@ -94,12 +95,18 @@ class DryRunCheck(Value):
 
 
 def pace_checks(entry: ConfiguredMonkey, run: Run, pacing: Pacing, members: Sequence[Target]) -> Sequence[Guard]:
-    """Return the check for whether it is this group's turn, or no checks if the monkey does not select by group."""
+    """Return a ``PaceCheck``, which checks whether it is this group's turn for a fault.
+
+    The result is empty if the monkey has no per-group fault frequency.
+    """
     return () if pace_of(entry, members) is None else (PaceCheck(entry, run, pacing, members),)
 
 
 def mode_checks(entry: ConfiguredMonkey, eligible: Sequence[Target], target: Target, now: datetime) -> Sequence[Guard]:
-    """Return a check that denies the fault if the monkey's mode always selects zero targets; otherwise no checks."""
+    """Return an ``EmptyModeCheck`` if the monkey's ``mode`` can never select a target, as with 10% of 6 pods.
+
+    That check denies scheduled faults. If the mode can select a target, the result is empty.
+    """
     members = [other for other in eligible if selection_group_of(other) == selection_group_of(target)]
     considered = eligible if pace_of(entry, members) is None else members
     if any(entry.monkey.want(considered, _ConstantRandom(number)) for number in (0.0, HIGHEST)):

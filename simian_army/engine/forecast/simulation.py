@@ -67,11 +67,10 @@ class HeldTargetGuard(Value):
 
 
 class CachedGuard(Value):
-    """Wraps a guard that needs the target's full state.
+    """Wraps a guard that needs the target's full state, for use in a forecast.
 
-    A forecast reads only a limited number of targets in full. The remaining targets are allowed without a check.
-
-    With ``once``, the guard is called only once for each target.
+    A forecast reads only a limited number of targets. Faults on any further targets are allowed without calling the
+    guard. If ``once`` is True, the guard's verdict is cached for each monkey and target.
     """
 
     guard: Guard
@@ -124,7 +123,8 @@ class Simulation(Struct):
     """Simulates several days of scheduled runs in chronological order, without writing anything.
 
     It assumes that the targets stay as they are and that every fault passes. Each run takes into account the faults
-    that earlier runs would inject. ``inexact`` names the monkeys whose targets would be replaced in the meantime.
+    that earlier runs would inject. ``inexact`` names the monkeys whose forecasts are only approximate, because earlier
+    faults would replace some of their targets.
     """
 
     context: EngineContext
@@ -183,7 +183,10 @@ class Simulation(Struct):
         return replace(forecast, exact=is_exact and were_read)
 
     def check_others(self, tried: Collection[str], at: datetime) -> Iterator[CheckedFault]:
-        """Run the guards on one member of each eligible group that is not in ``tried``."""
+        """Run the guards on the eligible groups that no simulated run selected, using one member of each.
+
+        ``tried`` names the groups to skip because they were already checked.
+        """
         seen, context = set(tried), replace(self.context, clock=FrozenClock(at))
         for name, entry in self.entries.items():
             screened = self.screenings[name].at(context, self.simulated_ledger.hidden)

@@ -83,8 +83,8 @@ class MonkeyAnswer(Value):
 class PlaceAnswer(Value):
     """The result of checking whether one monkey could inject faults into the targets in a namespace.
 
-    - ``found``: the number of the monkey's targets in the namespace. ``groups``: the number of groups that they form.
-    - ``spared``: the number of ineligible targets, by denying guard and reason.
+    - ``found``, ``groups``: how many targets and groups the monkey found in the namespace.
+    - ``spared``: counts of the ineligible targets, keyed by ``(guard name, reason)``.
     - ``answers``: the detailed results for the first few groups.
     """
 
@@ -99,8 +99,8 @@ class PlaceAnswer(Value):
 class UpcomingFires(Value):
     """When each monkey runs next.
 
-    ``after_rollouts`` names the monkeys that are triggered by rollouts. A run that is triggered by a workload's rollout
-    always selects at least one of that workload's targets.
+    ``after_rollouts`` names the monkeys that are triggered by rollouts. Such a run always selects at least one target
+    from the workload that was rolled out.
     """
 
     upcoming: Callable[[str, datetime], Iterator[datetime]]
@@ -151,9 +151,10 @@ class WhyReport:
         return resolve(name, self.all_targets)
 
     def about(self, target: Target) -> list[MonkeyAnswer]:
-        """Return whether each monkey could inject a fault into the target, with one result per fault it may propose.
+        """Check whether each monkey could inject a fault into the target. Return one result per monkey and fault.
 
-        A group is represented by its first member, since all pods of a workload come from one template.
+        If the target is a group, such as a Deployment, only its first member is checked, since all of its pods come
+        from the same template.
         """
         return [answer for entry in self.entries.values() for answer in self._answers(entry, target)]
 
@@ -220,7 +221,10 @@ class WhyReport:
         return replace(answer, later=later, approval=entry.approval is not None, warnings=warnings)
 
     def _needed_when_live(self, scene: Scene) -> str:
-        """In a dry run, return the setting that the identity guard would require before allowing real faults."""
+        """Return the configuration change that the ``identity`` guard would require if dry-run mode were turned off.
+
+        The result is empty if no change is needed, or if this is not a dry run.
+        """
         live = replace(scene, dry_run=False)
         denied = denials([ask_guard(guard, live) for guard in self.context.guards if guard.name == IDENTITY])
         return next((verdict.fix.text for verdict in denied if verdict.fix), "") if scene.dry_run else ""

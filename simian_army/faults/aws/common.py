@@ -13,7 +13,10 @@ from simian_army.core.ports.aws import AwsPort
 from simian_army.core.values import Value
 
 MAX_STEPS = 4
-"""The maximum number of reads in one revert attempt. The final read verifies the last change."""
+"""The maximum number of steps in one revert attempt.
+
+Each step reads the target and makes the next change, if any. The final step only verifies the result.
+"""
 
 READ_PERMISSIONS = (("sts:GetCallerIdentity",), ("ec2:DescribeInstances",), ("autoscaling:DescribeAutoScalingGroups",))
 """The permissions that every fault on AWS needs."""
@@ -23,7 +26,9 @@ _NODE_TAG_PREFIXES = ("kubernetes.io/cluster/", "eks:", "aws:eks:", "karpenter.s
 
 
 class MomentaryFault(Value):
-    """A one-time fault that affects only its target. AWS repairs the damage, so nothing is marked or reverted.
+    """Base class of one-time AWS faults, such as terminating an instance.
+
+    Such a fault affects only its target. AWS repairs the damage, so the target is not tagged and no revert is needed.
 
     Subclasses implement the ``FaultKind`` methods ``prepare``, ``inject`` and ``observe`` (see
     ``simian_army/core/protocols.py``).
@@ -75,9 +80,10 @@ def expect_free(port: AwsPort, fault: Fault) -> dict[str, Any]:
 
 @contextmanager
 def last_check(unchanged: str) -> Iterator[None]:
-    """Wrap the reads that precede an injection, so that a failure is reported as a refusal.
+    """Convert a ``PlatformError`` into ``Refused``. Use this around the reads just before an injection.
 
-    Any other error type would imply that the change may have been applied.
+    ``Refused`` signals to the engine that nothing was changed, whereas a ``PlatformError`` means that the fault may
+    have been applied.
 
     Raises:
         Refused: a read failed; ``unchanged`` describes the action that was not taken.
@@ -101,9 +107,10 @@ def under_mark(port: AwsPort, fault: Fault, mark: Mark, change: Callable[[], Non
 
 
 def or_undo(change: Callable[[], None], undo: Callable[[], object], what: str) -> None:
-    """Apply a change. If AWS rejects it, call ``undo`` to remove the mark or schedule that was created beforehand.
+    """Call ``change``. If AWS rejects the change, call ``undo`` to clean up, and re-raise the error.
 
-    ``what`` is the name of that mark or schedule in error messages.
+    ``undo`` removes whatever was set up for the change: the tags that mark the fault, or a restart schedule. ``what``
+    names that item in error messages.
 
     Raises:
         Refused, Gone, Forbidden: nothing was changed, and the mark or schedule has been removed.

@@ -32,7 +32,10 @@ _SETTLED_STATES = ("running", "stopped")
 _TERMINATED_STATES = ("shutting-down", "terminated")
 
 _CUSTOMER_KEY, _INSTANCE_STORE, _PUBLIC_ADDRESS = RISKS = ("customer-key", "instance-store", "public-address")
-"""Risks that may prevent an instance from coming back unchanged. Each can be allowed with the ``accept`` parameter."""
+"""The reasons why a stopped instance might fail to restart, or lose its data or public address.
+
+The fault is refused if one of them applies, unless the user lists it in the ``accept`` parameter.
+"""
 
 _STOPPED_ON_PURPOSE = (
     "",
@@ -45,7 +48,7 @@ _STOPPED_ON_PURPOSE = (
 
 _STARTED = "started"
 _UNSCHEDULED, _NO_SCHEDULE = "schedule removed", "no schedule left"
-"""The steps of a revert, as they appear in its result."""
+"""Phrases that describe the steps of a revert, used to build its result message."""
 
 _MOST_SECONDS = 20.0
 """The time limit for one attempt at a batch revert, in seconds. The engine retries any unfinished reverts."""
@@ -54,7 +57,7 @@ _AT_ONCE = 8
 """The number of marks that are removed concurrently."""
 
 Start: TypeAlias = Callable[[Target], None]
-"""A function that starts one instance, or does nothing if the whole batch has just been started."""
+"""A callback that starts one instance. It does nothing if a batch request has already started the instance."""
 
 
 class _Revert(Struct):
@@ -229,7 +232,10 @@ class InstanceStop(Value):
             return _failed(error)
 
     def _step(self, revert: _Revert, obj: Json | None, start: Start) -> Evidence | None:
-        """Take the next step of a revert. Return its result if this attempt is over, or None to continue."""
+        """Take the next step of a revert, based on the instance's current state (``obj``).
+
+        Return None if the caller should read the instance and call again. Otherwise, return the attempt's result.
+        """
         if obj is None or _state(obj) in _TERMINATED_STATES:
             self._unschedule(revert)
             return Evidence(holds=True, detail="the instance was terminated, so there is nothing to revert")
@@ -297,7 +303,10 @@ class InstanceStop(Value):
         return None
 
     def _unmark(self, revert: _Revert, obj: Json, start: Start) -> Evidence | None:
-        """Remove the running instance's schedule and mark. Return the result once both are gone."""
+        """Finish the revert of a running instance by deleting its restart schedule and the tags that mark the fault.
+
+        Return None right after removing the tags, so that the caller reads the instance again to verify the removal.
+        """
         steps = revert.steps
         if self._must_start(revert, obj):
             try:

@@ -26,10 +26,10 @@ SHELL_MEMORY = 32
 
 
 class Hog(Value):
-    """The hog pod's shell script and resource limits, which are also its requests.
+    """The settings of a hog pod, which consumes CPU or memory by running the shell script ``script``.
 
-    ``is_full`` is a shell command that succeeds once the resource is exhausted. It is empty if the script exhausts the
-    resource as soon as it starts.
+    ``limits`` is used for both the pod's resource limits and its requests. ``is_full`` is a shell command that succeeds
+    once the script has reached its full load. It is empty if the script does so immediately.
     """
 
     script: str
@@ -40,7 +40,10 @@ class Hog(Value):
 
 
 class HogFault(KubernetesFault):
-    """A fault that exhausts a resource on the target's node. ``hog`` defines the resource and the amount."""
+    """Base class of faults that start a pod on the target's node to consume CPU or memory.
+
+    A subclass implements ``hog`` to define which resource the pod consumes, and how much.
+    """
 
     port: KubernetesCreatePort
     target_kind = "pod"

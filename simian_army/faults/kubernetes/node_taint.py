@@ -68,9 +68,10 @@ class NodeTaint(KubernetesFault):
     cluster_permissions = allow("list", "pods")
 
     def unavailable_for(self, fault: Fault) -> str:
-        """Return what counts as unavailable: the whole blast radius with `NoExecute`, and nothing otherwise.
+        """Return which pods the guards should count as unavailable during the fault.
 
-        The blast radius includes pods that tolerate the taint.
+        With `NoExecute`, that is every pod in the blast radius, even those that tolerate the taint. With any other
+        effect, no pod counts.
         """
         return (
             NOBODY if fault.params.get("effect", "NoSchedule") in ("NoSchedule", "PreferNoSchedule") else BLAST_RADIUS

@@ -146,7 +146,11 @@ class CacheFailover(Failover):
 
 
 class CacheInterruption(CacheFailover):
-    """Checks a cache before an FIS action, which can affect any shard and does not call ``TestFailover``."""
+    """Checks that a cache can safely be disrupted by an AWS Fault Injection Service (FIS) experiment.
+
+    FIS can affect any shard, so every shard needs a replica. FIS does not call ``TestFailover``, so that API's quota is
+    not checked.
+    """
 
     def plan(self, obj: Json, now: datetime) -> FailoverPlan:
         for shard in obj.get("NodeGroups") or ():

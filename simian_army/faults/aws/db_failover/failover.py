@@ -14,7 +14,10 @@ from simian_army.core.ports.aws import AwsPort
 from simian_army.core.values import Value
 
 GLOBAL, MAINTENANCE, OTHER_CLASS, PARAMETERS = RISKS = ("global", "maintenance", "other-class", "parameters")
-"""Risks that make a failover cost more than a short outage. Each causes a refusal unless it is listed in ``accept``."""
+"""The conditions under which a failover could cause more than a brief outage.
+
+The fault is refused if one of them applies, unless the user lists it in the ``accept`` parameter.
+"""
 
 UNTOUCHED = "untouched"
 """A key in ``Evidence.facts``. Its value is True if the target has not changed since ``prepare``."""
@@ -68,7 +71,10 @@ class Failover(ABC):
 
     @staticmethod
     def not_yet(detail: str, *, is_untouched: bool) -> Evidence:
-        """Return evidence that the database or cache still has the same primary (writer) instance."""
+        """Return an ``Evidence`` that reports that the failover has not happened yet: the primary is still the same.
+
+        ``is_untouched`` is True if the database or cache has not changed at all since ``prepare``.
+        """
         return Evidence(holds=False, detail=detail, facts={UNTOUCHED: is_untouched}, under_way=True)
 
     @staticmethod
@@ -108,8 +114,8 @@ def last(events: Sequence[Event], *phrases: str) -> Event | None:
 
 
 def beginning(events: Sequence[Event], now: datetime) -> str:
-    """Return the start time of a new failover in ISO 8601 format. Later AWS events are attributed to that failover.
+    """Return the cut-off time after which AWS events belong to a failover that starts now, in ISO 8601 format.
 
-    The time allows for clock skew, but is never earlier than any of the existing ``events``.
+    The cut-off is slightly before ``now`` to allow for clock skew, but never before the latest of the past ``events``.
     """
     return max([now - _SKEW, *(event.at for event in events)]).isoformat()

@@ -59,9 +59,9 @@ class _RdsFailover(Failover):
         return self.events("rds", start, SourceType=source_type, SourceIdentifier=self.target.name)
 
     def _unchanged(self, events: Sequence[Event], writer: str, state: str, *, is_at_rest: bool) -> Evidence:
-        """Return evidence that the writer is unchanged, because AWS has abandoned the failover or not yet finished it.
+        """Report that the database still has the same writer: AWS has abandoned the failover or not finished it yet.
 
-        ``writer`` and ``state`` are phrases for the message. They describe the writer and the database's status.
+        ``writer`` and ``state`` describe the current writer and the database's status, for use in the message.
         """
         if given_up := last(events, *_GIVEN_UP):
             return Evidence(holds=False, detail=f"{writer}, and AWS reports: {given_up.message.rstrip('.')}")
@@ -91,9 +91,9 @@ class _RdsFailover(Failover):
             raise self.refusal(f"the database is a read replica of {source}; fail over the source instead")
 
     def _expect_no_blue_green(self, obj: Json) -> None:
-        """Refuse a database that is part of a pending blue/green deployment, or that a switchover has replaced.
+        """Refuse a database that is in an unfinished blue/green deployment, or was replaced by a finished one.
 
-        The replaced database keeps its tags, so it still appears to have opted in.
+        After a switchover, the old database keeps its tags, so it still appears to have opted in.
         """
         if obj.get("Engine") in _WITHOUT_BLUE_GREEN:
             return

@@ -21,9 +21,10 @@ from simian_army.faults.aws.db_failover.rds import failover_type
 from simian_army.faults.aws.fis.refusals import candidates
 
 MOST_DATABASES = 10
-"""The maximum number of databases and caches per template.
+"""The maximum number of databases and caches that an FIS experiment template may target.
 
-Each takes several API requests to check, and the databases' state must fit in the tags that mark the fault.
+There is a limit because checking each one takes several API requests, and because the state of all the databases must
+fit in the tags that mark the fault.
 """
 
 _NO_PARAMS: Json = {"to": None, "shard": None}
@@ -49,7 +50,11 @@ def plan_failovers(port: AwsPort, others: Sequence[Target], now: datetime) -> di
 def unconfirmed_failovers(
     port: AwsPort, template: Target, before: Mapping[str, Json], chosen: Iterable[str]
 ) -> Iterator[Evidence]:
-    """Yield evidence for each selected database that has not failed over, or whose state cannot be read."""
+    """Check that each database that FIS selected has failed over, and yield an ``Evidence`` for each that has not.
+
+    A database that cannot be read is reported too. ``chosen`` holds the selected ARNs, and ``before`` holds the
+    databases' state before the experiment.
+    """
     for arn in sorted(chosen):
         if state := before.get(_key(arn)):
             target = replace(template, kind=DATABASE, id=arn, name=arn.rpartition(":")[2])

@@ -33,7 +33,7 @@ def list_experiments(region: AwsRegion, template_id: str = "") -> list[Experimen
 
 
 class Experiment(Value):
-    """An experiment as FIS describes it. All of its strings are untrusted."""
+    """Wraps an experiment as returned by the FIS API. Treat all strings in it as untrusted input."""
 
     described: Json
 
@@ -82,11 +82,10 @@ class Experiment(Value):
         return chosen
 
     def ending(self, deadline: datetime | None = None) -> tuple[str, str]:
-        """Return how the experiment ended, as an ``Evidence.ending`` value and a suffix for the evidence's message.
+        """Return how the experiment ended, as ``(ending, note)``. Both are empty while it is still running.
 
-        Both are empty while the experiment is running.
-
-        An experiment that was stopped at the fault's ``deadline`` ended as planned, provided that every action had
+        ``ending`` is a value for ``Evidence.ending``, such as ``ABORTED``, and ``note`` is text to append to the
+        message. Being stopped at the fault's ``deadline`` counts as a normal end, provided that every action had
         started.
         """
         status, ended = self.status, moment(self.described.get("endTime"))
@@ -147,7 +146,10 @@ class Experiment(Value):
         return f"; FIS report: not written yet, see {folder}"
 
     def steps(self) -> Iterator[dict[str, str]]:
-        """Yield the start and end of each action, in the format of the ``STEPS`` fact."""
+        """Yield a timeline entry for the start and the end of each action, as ``{"at": ISO time, "text": message}``.
+
+        The entries are stored in ``Evidence.facts[STEPS]``.
+        """
         for name, action in self._actions.items():
             about = f"FIS action {maybe_quoted(name)} ({one_line(action.get('actionId', ''), 128)})"
             end = _status(action) + ("" if _status(action) == "completed" else _reason(action))

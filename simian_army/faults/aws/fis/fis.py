@@ -123,9 +123,10 @@ class Fis(Value):
         return max(going.values(), default=0)
 
     def irreversible_because(self, fault: Fault) -> str:
-        """Describe the experiment's permanent effects; empty if it has none.
+        """Describe the experiment's permanent effects, or return an empty string if it has none.
 
-        FIS omits the actions when it lists templates, so a template from a listing is checked again later.
+        The result is also empty if the template has only been listed so far, because FIS list responses omit the
+        actions. The check is repeated once the full template has been read.
         """
         if fis.DEFINITION not in fault.target.facts:
             return ""
@@ -224,7 +225,7 @@ class Fis(Value):
         return any(each.under_way for each in self._unconfirmed_failovers(fault, start, experiment))
 
     def _unconfirmed_failovers(self, fault: Fault, start: _Start, experiment: Experiment) -> list[Evidence]:
-        """Return evidence for each database that FIS selected and that is not known to have failed over."""
+        """Check the databases that FIS selected, and return an ``Evidence`` for each failover that is unconfirmed."""
         before = (fault.undo or {}).get("databases")
         if not before:
             return []
@@ -378,7 +379,9 @@ def _read(described: Json) -> Template:
 
 
 def _checked_template(fault: Fault) -> Template:
-    """Parse and validate the template in the target's facts, which is the version that the guards checked.
+    """Parse and validate the experiment template that is stored in ``Target.facts``.
+
+    This copy is used because it is the version that the guards checked.
 
     Raises:
         Refused: the template is invalid or unsafe, regardless of the resources that it matches.

@@ -1,4 +1,8 @@
-"""Find the reasons to refuse an experiment template, each with a fix, and describe the template's lasting effects."""
+"""Check whether an FIS experiment template is safe to run.
+
+Each reason for refusing a template includes a suggested fix. This module also describes the effects that would remain
+after the experiment ends.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,10 @@ from simian_army.platforms.aws.fis.actions import REBOOT_DB, Action
 from simian_army.platforms.aws.fis.template import Template, TemplateTarget
 
 MOST_CANDIDATES = 200
-"""The maximum number of resources that FIS may select from. Their hashes must fit in the fault mark's ten tags."""
+"""The maximum number of resources that an FIS experiment may choose from.
+
+A hash of each resource is stored in the fault's mark, which must fit in ten AWS tags.
+"""
 
 FAILOVER = "simian-army/chaos.db-failover"
 
@@ -75,7 +82,10 @@ def of_length(template: Template, hold: timedelta) -> Iterator[str]:
 
 
 def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
-    """Check the affected resources, and yield any problems that the guards would not detect."""
+    """Yield reasons to refuse the template because of the resources that it could affect (``others``).
+
+    These are problems that the guards do not look for, such as an ARN that does not exist.
+    """
     for name, target in template.targets.items():
         found = {other.id for other in candidates(others, name)}
         about = f"target {maybe_quoted(name)}"
@@ -149,7 +159,10 @@ def remains(template: Template, others: Sequence[Target]) -> Iterator[str]:
 
 
 def candidates(others: Sequence[Target], name: str | None = None) -> list[Target]:
-    """Return the resources that FIS may select for the template's target ``name``, or by default for any target."""
+    """Return the resources in ``others`` that FIS could select.
+
+    If ``name`` is given, consider only that entry in the experiment template's ``targets``.
+    """
     by = ((other, other.facts.get(fis.CHOSEN_BY, ())) for other in others)
     return [other for other, names in by if (names if name is None else name in names)]
 

@@ -109,7 +109,7 @@ class ZoneShift(Value):
             raise Refused(f"zone {quoted(zone)} is not a zone name (such as eu-west-1a) or ID (such as euw1-az1)")
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """The target groups of a load balancer, and all instances of an Auto Scaling group."""
+        """Select the affected resources: a load balancer's target groups, or an Auto Scaling group's instances."""
         target = fault.target
         if target.kind == "asg":
             return Selector("instance", fields=(("group", target.group),))
@@ -138,7 +138,7 @@ class ZoneShift(Value):
         return {"zone": zone.id}
 
     def warnings(self, fault: Fault) -> Sequence[str]:
-        """Describe the shifted zone and the effect on this kind of target."""
+        """Return a warning that names the zone to be avoided, and explains how the shift will affect the target."""
         target, region = fault.target, self.port.region(fault.target)
         (zone,) = read_zones(region, [_zone(fault)])
         members = read_members(region, target, expect_free(self.port, fault))
@@ -177,9 +177,10 @@ class ZoneShift(Value):
         return Evidence(holds=True, detail=f"ARC shifted traffic away from {zone} (zonal shift {name})")
 
     def ends_because(self, fault: Fault) -> str:
-        """Describe another zonal shift that requires this fault to end early; empty if there is none.
+        """Return a reason to end the fault early if another zonal shift conflicts with it, or else an empty string.
 
-        For example, our shift would override an AWS autoshift and keep traffic in the zone that AWS considers impaired.
+        For example, AWS may start an autoshift away from an impaired zone. The fault's shift would override the
+        autoshift, and keep sending traffic to that zone.
         """
         region = self.port.region(fault.target)
         shifts = active_shifts(region)
@@ -265,7 +266,11 @@ def _zone(fault: Fault) -> str:
 
 
 def _expect_consent_for_pods(target: Target, cluster: Json, accepted: Sequence[str]) -> None:
-    """Refuse unless both the cluster's tag and the fault's parameters allow the shift to affect all pods."""
+    """Refuse to shift an EKS cluster without explicit consent, since the shift affects pods that have not opted in.
+
+    The cluster must have the ``CLUSTER_OPT_IN`` tag, and must be listed in the ``all_pods_of`` parameter
+    (``accepted``).
+    """
     missing = []
     if cluster["Tags"].get(CLUSTER_OPT_IN) != "enabled":
         tag = aws_fields(**{CLUSTER_OPT_IN: "enabled"})

@@ -107,6 +107,9 @@ class ZoneChoice(Value):
 
 
 def last_left(region: AwsRegion, target: Target) -> dict[str, float]:
-    """Return the start time of the target's last cancelled shift away from each zone (Unix time, by zone ID)."""
+    """Return when the target was last shifted away from each zone, as Unix timestamps keyed by zone ID.
+
+    Only cancelled shifts count, because this fault ends its shifts by cancelling them.
+    """
     found = region.each(ARC, "ListZonalShifts", "items", status="CANCELED", resourceIdentifier=target.id)
     return {zone: began for began, zone in sorted((float(each["startTime"]), each["awayFrom"]) for each in found)}

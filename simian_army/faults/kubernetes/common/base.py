@@ -74,7 +74,7 @@ class MomentaryFault(KubernetesFault):
     """The reason that the fault needs no revert."""
 
     def prepare(self, fault: Fault) -> Json | None:
-        """Validate the parameters and the target. Return the baseline that ``observe`` needs, if any."""
+        """Validate the parameters and the target. Return any state that ``observe`` will later compare against."""
         raise NotImplementedError
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:

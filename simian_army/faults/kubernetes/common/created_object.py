@@ -30,9 +30,10 @@ class CreatedObject(Value):
         return created_object_name(self.fault)
 
     def undo(self) -> dict[str, Any]:
-        """Return the undo data, which identify both the fault's target and the created object.
+        """Return the undo data, which identifies both the created object and the fault's target.
 
-        Both are needed because the fault mark is stored on the created object, while its signature covers the target.
+        The fault's mark (a signed annotation) is stored on the created object, but verifying its signature requires the
+        target's identity.
 
         Raises:
             Refused: an object with this name already exists.
@@ -96,12 +97,15 @@ class CreatedObject(Value):
         return Evidence(holds=False, detail=f"the {self.kind} still exists after {TRIES} delete requests; try again")
 
     def _is_ours(self, obj: Json) -> bool:
-        """Return whether the object was created by a fault on this target and has since lost its mark."""
+        """Return True if ``obj`` has no fault mark, but its owner reference to the target shows that we created it."""
         owners = items_at(obj, ("metadata", "ownerReferences"))
         return not marks.is_marked(obj) and any(owner.get("uid") == self.fault.target.id for owner in owners)
 
     def delete_unused(self, mark: Mark, error: SimianError) -> SimianError:
-        """Clean up the object after ``error``. Return ``error``, or ``Unknown`` if the object may still exist."""
+        """Delete the object after the injection has failed with ``error``, and return the exception to raise.
+
+        That is ``error`` itself if the deletion succeeded, or an ``Unknown`` error if the object may still exist.
+        """
         try:
             deleted = self.delete(mark)
         except (PlatformError, Refused) as failure:

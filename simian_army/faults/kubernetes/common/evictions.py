@@ -68,14 +68,17 @@ def evictable_pods(targets: Sequence[Target]) -> list[Target]:
 def evict_pods(port: KubernetesEvictPort, pods: Sequence[Target], grace: int | None, deadline: datetime) -> None:
     """Try once to evict each pod, stopping at ``deadline``.
 
-    Pods that have changed, or that a disruption budget protects, are skipped.
+    A pod is skipped if it has changed since it was read, or if a PodDisruptionBudget blocks its eviction.
     """
     if pods:
         port.evict_all(pods, grace, deadline)
 
 
 def observe_evictions(port: KubernetesEvictPort, pods: Sequence[Target]) -> Evidence:
-    """Return evidence that holds if any of these pods has left its node or is terminating, or if there are no pods."""
+    """Check whether the evictions have taken effect: at least one of ``pods`` is terminating or gone.
+
+    The check also passes if ``pods`` is empty.
+    """
     if not pods:
         return Evidence(holds=True, detail="no pods to evict")
     nodes = sorted({str(pod.facts.get("node", "")) for pod in pods} - {""})

@@ -23,7 +23,7 @@ OWNERS = (
     "the field's original managers, which the revert restores; "
     "each entry lists the manager's name, operation, subresource and version"
 )
-"""The documentation of the ``owners`` key in the undo data."""
+"""The help text for the ``owners`` key, shared by all faults that store a field's managers in their undo data."""
 
 
 class FieldChange(Value):
@@ -62,7 +62,9 @@ class FieldChange(Value):
         return UndoPatch(set_value(obj, self.path, merged), summary, names_us(self.after))
 
     def without_our_part(self, value: Any) -> Any:
-        """Remove the fault's change from a value that another writer has since edited; None if that is impossible.
+        """Return ``value`` without the fault's change, for a field that another writer has edited during the fault.
+
+        Return None if the two changes cannot be separated.
 
         `kubectl apply` and `kubectl patch` merge their keys into an existing map, so the keys that the fault added can
         survive an edit. They must be removed: a selector that kept one of our labels would match no pod.
@@ -77,11 +79,12 @@ class FieldChange(Value):
 
 
 class FieldFault(KubernetesFault):
-    """A fault that changes one field of its target.
+    """Base class of faults that change one field of the target.
 
-    A subclass implements ``new_value`` and names the field in ``restores``. If the field depends on parameters, or the
-    fault needs other undo data, the subclass implements ``prepare`` to return the undo data, and ``change`` to build
-    the change from that data.
+    A simple subclass sets ``restores`` to the field's path, and implements ``new_value``.
+
+    If the path depends on the fault's parameters, or the fault needs custom undo data, override two other methods
+    instead: ``prepare``, which returns the undo data, and ``change``, which builds a ``FieldChange`` from that data.
     """
 
     undo = {"before": "the original value", "after": "the value that the fault sets", "owners": OWNERS}
@@ -105,7 +108,7 @@ class FieldFault(KubernetesFault):
         return self.try_change(fault, obj, {"before": before, "after": after, "owners": owners_to_undo(obj, path)})
 
     def change(self, undo: Json) -> FieldChange:
-        """Return the change that the undo data describe."""
+        """Build the ``FieldChange`` (the field with its old and new values) from the result of ``prepare``."""
         return FieldChange(self._path(), undo.get("before"), undo.get("after"), owners_from_undo(undo))
 
     def _path(self) -> tuple[str, ...]:
@@ -137,7 +140,10 @@ class FieldFault(KubernetesFault):
 
 
 class SettingFault(FieldFault):
-    """A fault that changes a setting read by pods. No pod stops immediately, but any of them may fail later."""
+    """Base class of faults that change configuration that pods use, such as a ConfigMap key.
+
+    Such a fault does not stop any pod directly, but the pods that use the configuration may fail later.
+    """
 
     unavailable = NOBODY
     degrades = True

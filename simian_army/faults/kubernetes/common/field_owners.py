@@ -29,7 +29,10 @@ Path: TypeAlias = Sequence[str]
 
 
 def owners_of(obj: Json, path: Path) -> tuple[Owner, ...]:
-    """Return a field's owners other than us; empty if the server does not list them."""
+    """Return the field managers that own the field at ``path``, excluding Simian Army.
+
+    The result is empty if the object has no ``managedFields``.
+    """
     entries = [entry for entry in _entries(obj) if not _is_ours(entry) and _has_field(entry.get("fieldsV1"), path)]
     return tuple(dict.fromkeys(_owner(entry) for entry in entries))
 
@@ -44,10 +47,10 @@ def restore_owners(port: KubernetesPort, target: Target, path: Path, owners: Seq
 
 
 def restore_all_owners(port: KubernetesPort, target: Target, path: Path, earlier: Json) -> str:
-    """Restore the ownership of all fields below ``path`` from an ``earlier`` state of the object.
+    """Transfer the fields that we own below ``path`` back to the managers that owned them in ``earlier``.
 
-    A field that did not exist in ``earlier`` is assigned to the manager that owned the most fields there. Return the
-    reason for a failure, or an empty string.
+    ``earlier`` is an older copy of the object. Fields that have been added since then go to the manager that owned the
+    most fields below ``path``. Return an error message, or an empty string on success.
 
     Raises:
         PlatformError: the result is unknown.

@@ -15,7 +15,8 @@ class Deployer(Value):
 
     - ``traces``: substrings of the labels, annotations and field managers that the tool leaves on objects.
     - ``restores``: a phrase that describes when the tool reverts a field that another writer has changed.
-    - ``setting``: the setting that prevents this; ``{path}`` is the field's JSON pointer.
+    - ``setting``: how to configure the tool to leave the field alone. ``{path}`` is a placeholder for the field's JSON
+      pointer.
     - ``manager``: a field manager name that must match exactly, because it is too short to be used as a substring.
     """
 

@@ -53,7 +53,7 @@ class KeyFault(SettingFault):
 
     @staticmethod
     def check_params(fault: Fault) -> None:
-        """Check that ``change`` and ``value`` are consistent."""
+        """Check that the ``value`` parameter is given with ``change: set``, and not with any other ``change``."""
         change_param(fault)
 
     def read_key(self, fault: Fault) -> str:
@@ -78,10 +78,10 @@ def expect_mutable(fault: Fault, obj: Json) -> None:
 
 
 def change_param(fault: Fault) -> str:
-    """Return the ``change`` parameter, which must be consistent with ``value``.
+    """Return the ``change`` parameter. It defaults to ``set`` if ``value`` is given, and to ``empty`` otherwise.
 
     Raises:
-        Refused: the two parameters conflict.
+        Refused: ``value`` is missing for ``change: set``, or is given for any other change.
     """
     value = fault.params.get("value")
     change = str(fault.params.get("change") or ("empty" if value is None else "set"))

@@ -67,7 +67,10 @@ def uncordon_nodes(port: KubernetesBatchPort, marked: Sequence[tuple[Target, Mar
 
 
 def _read_nodes(port: KubernetesBatchPort, targets: Sequence[Target]) -> Mapping[str, dict[str, Any]]:
-    """Return, by UID, the nodes that have our label and the nodes in ``targets``, even if their label was removed."""
+    """Read the nodes in ``targets`` and all nodes that have the fault label, and return them keyed by UID.
+
+    If many of the targets have lost that label, every node in the cluster is returned.
+    """
     labelled = port.listed("node", marks.LABEL)
     others = [target for target in targets if target.id not in labelled]
     if len(others) > MAX_SINGLE_READS:
@@ -114,7 +117,7 @@ It lets the revert remove them even if the fault mark is gone. Watchdogs from ea
 """
 
 UNDO_ANNOTATIONS = {"annotations": "the annotations that the fault adds so that autoscalers do not remove the node"}
-"""The documentation of the ``annotations`` key in the undo data; see ``annotations_to_add``."""
+"""The help text for the ``annotations`` key in a node fault's undo data. ``annotations_to_add`` computes its value."""
 
 
 def annotations_to_add(node: Json) -> list[str]:
@@ -123,12 +126,11 @@ def annotations_to_add(node: Json) -> list[str]:
 
 
 def zone_annotations(nodes: Sequence[Json]) -> dict[str, Any]:
-    """Return undo data that record which autoscaler annotations the fault adds to ``nodes``.
+    """Return undo data that records which autoscaler annotations the fault will add to ``nodes``.
 
-    ``nodes`` must be in the same order as the UIDs in ``MARKED_OBJECTS``.
-
-    Nodes that already have an annotation are identified by their index in that list, because a mark is too small to
-    hold a second list of UIDs.
+    It also records which nodes already have each annotation, so that the revert leaves those in place. To save space in
+    the fault's mark, these nodes are stored by index instead of by UID. ``nodes`` must therefore be in the same order
+    as the UIDs in the undo data's ``MARKED_OBJECTS`` list.
     """
     added = [name for name in _KEEP_NODE if any(name not in _annotations(node) for node in nodes)]
     present = {name: [index for index, node in enumerate(nodes) if name in _annotations(node)] for name in added}
@@ -150,7 +152,8 @@ def keep_node(node: Json, undo: Json) -> list[Json]:
 def release_node(node: Json, undo: Json) -> UndoPatch:
     """Return the patch that removes the autoscaler annotations added by the fault.
 
-    The patch's summary is usually empty, and is meant to be appended to the caller's summary.
+    The patch's summary is empty unless annotations of unknown origin are left in place. It is then a note that the
+    caller should append to its own summary.
     """
     present = _annotations(node)
     enabled = [name for name in _KEEP_NODE if present.get(name) == "true"]
@@ -164,7 +167,7 @@ def release_node(node: Json, undo: Json) -> UndoPatch:
 
 
 def _planned(node: Json, undo: Json) -> Sequence[str]:
-    """Return the annotations that the undo data list for this node."""
+    """Return the autoscaler annotations that the fault planned to add to this node, according to its undo data."""
     uids, uid = undo.get(marks.MARKED_OBJECTS, ()), node["metadata"]["uid"]
     position = uids.index(uid) if uid in uids else None
     return [name for name in undo.get("annotations", ()) if position not in undo.get("annotated", {}).get(name, ())]

@@ -76,9 +76,10 @@ def items_at(obj: Json, path: Sequence[str]) -> list[dict[str, Any]]:
 
 
 def paths_to(obj: Json, path: str) -> Iterator[tuple[dict[str, Any], ...]]:
-    """Yield a tuple for each object at ``path``, containing the object's ancestors followed by the object.
+    """Find the nested objects at ``path``, and yield each one together with its ancestors.
 
-    An example ``path`` is ``spec.rules[].backendRefs[]``.
+    For example, ``spec.rules[].backendRefs[]`` yields ``(obj, spec, rule, backend_ref)`` for every backend of every
+    rule.
     """
     found: list[tuple[dict[str, Any], ...]] = [(dict(obj),)]
     for step in path.split("."):

@@ -23,10 +23,12 @@ NOT_MARKED = (
 
 
 class UndoPatch(Value):
-    """The JSON Patch operations that undo a fault on an object (empty if nothing remains), with a summary.
+    """The JSON Patch that undoes a fault on an object.
 
-    - ``certain``: only a fault could have made the change, so it is safe to undo even if the fault mark is gone.
-    - ``blocked``: part of the fault must be removed manually, as the summary explains. The fault mark stays in place.
+    - ``operations``: the patch operations; empty if there is nothing left to undo.
+    - ``summary``: a description of the patch for the user.
+    - ``certain``: True if only a fault could have made the change, so it is safe to undo even without the fault's mark.
+    - ``blocked``: True if part of the fault must be removed manually, as the summary explains. The mark stays in place.
     """
 
     operations: list[Json]
@@ -68,9 +70,12 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
 
 
 def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) -> UndoPatch:
-    """Return a patch that undoes the fault and removes its mark; empty if another writer may have made the change.
+    """Extend the ``undo`` patch so that it also removes the fault's mark from the object.
 
-    An object that a later fault has marked is left unchanged, because a revert may be repeated long after it succeeded.
+    If the mark is already gone, an empty patch is returned in two cases:
+
+    - The change may have been made by another writer rather than by the fault.
+    - A newer fault has marked the object. This can happen because a revert may be repeated long after it succeeded.
     """
     if unmark := port.unmark(obj, mark):
         return UndoPatch([*unmark, *undo.operations], f"{undo.summary}, mark removed")
@@ -81,11 +86,11 @@ def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) ->
 
 
 def unmarked_evidence(target: Target, obj: Json, undo: UndoPatch) -> Evidence:
-    """Return evidence of whether a fault is undone on an object that no longer has its mark.
+    """Check whether a fault has been undone on an object that no longer has the fault's mark.
 
-    If the change is still present, there are two explanations: only the mark was removed, or another user made the same
-    change after an earlier revert. An operator must decide which is true. Restoring the mark's label causes the fault
-    to be reverted.
+    The check fails if the change is still present. Either the mark alone was removed, or the fault was reverted and
+    another user then made the same change. An operator must decide which happened, and can put the mark's label back to
+    have the change reverted.
     """
     if not (undo.operations or undo.blocked) or marks.is_marked(obj):
         return Evidence(holds=True, detail=NOT_MARKED)

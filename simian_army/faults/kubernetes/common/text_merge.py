@@ -79,7 +79,11 @@ def _hunks(injected: Sequence[str], original: Sequence[str]) -> Iterator[_Hunk]:
 
 
 def _locate(hunk: _Hunk, injected: Sequence[str], original: Sequence[str], text: str) -> tuple[int, int, str] | None:
-    """Return a hunk's offsets in ``text`` and the hunk's replacement; None unless the hunk occurs exactly once."""
+    """Find the lines that the fault changed (``hunk``) in ``text``.
+
+    Return their start and end offsets, and the original text to put back. Return None if they are missing or occur more
+    than once.
+    """
     first, last = (hunk.start - 1, hunk.end + 1) if hunk.start == hunk.end else (hunk.start, hunk.end)
     injected_text, original_text = _join(injected), _join(original)
     while _find_only(block := _join(injected[first:last]), injected_text) is None or block in original_text:
@@ -92,9 +96,9 @@ def _locate(hunk: _Hunk, injected: Sequence[str], original: Sequence[str], text:
 
 
 def _is_still_deleted(hunk: _Hunk, before: str, after: str, current: str) -> bool:
-    """Return whether all lines that the fault deleted are still missing.
+    """Return whether all the lines that the fault deleted are still missing from ``current``.
 
-    Always False if the original value was a single line, because any new value counts as its replacement.
+    If the original text was a single line, return False: whatever another writer has set since then replaces that line.
     """
     deleted = _count("\n".join(hunk.original))
     return bool(deleted) and _count(before).total() > 1 and not deleted & (_count(current) - _count(after))

@@ -35,7 +35,7 @@ from simian_army.faults.kubernetes.latency.proxy_pods import (
 from simian_army.faults.kubernetes.latency.proxy_report import describe_effect, describe_end
 
 HELPER_KIND = "service"
-"""The kind of the helper object, a Service that the fault creates to own the proxy pods."""
+"""The Kubernetes kind of the fault's helper object: an extra Service that acts as the owner of the proxy pods."""
 
 
 class ProxyFault(KubernetesFault):
@@ -83,7 +83,7 @@ class ProxyFault(KubernetesFault):
         raise NotImplementedError
 
     def warnings(self, fault: Fault) -> Iterator[str]:
-        """Warn about the toxics' side effects, and about any tool that would restore the field during the fault."""
+        """Warn if a GitOps tool or controller would undo the change to the Service, or if a toxic has side effects."""
         change = self.change(fault.undo or {})
         yield from healing_warnings(fault, change.path, change.owners)
         yield from toxic_warnings(fault)

@@ -155,7 +155,10 @@ class DependencyLatency(ProxyFault):
         return host
 
     def _expect_open_ports(self, fault: Fault, ports: Sequence[int]) -> None:
-        """Refuse if a NetworkPolicy keeps clients from reaching the proxy pods. Access to the host is tested later."""
+        """Refuse the fault if a NetworkPolicy would block clients from reaching the proxy pods.
+
+        Whether the proxy pods can reach the external host is tested later.
+        """
         policies = self.port.list_namespace("networkpolicy", fault.target.scope)
         for port in ports:
             for problem in outside_policy_problems(policies, fault.target.scope, port):

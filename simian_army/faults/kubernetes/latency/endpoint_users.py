@@ -7,8 +7,8 @@ During the fault, these clients would connect to the proxy pods instead.
 - Ingress controllers and gateways may pin each client to one pod. If they do, the fault is refused; see
   ``sticky_sessions.py``.
 
-If a resource cannot be read, such a client may go undetected. The fault is then refused only if there is other evidence
-of an AWS load balancer, whose clients would be cut off. Otherwise, the user only gets a warning.
+If some of the objects that reveal these clients cannot be listed, the user normally just gets a warning. However, if
+the Service appears to be behind an AWS load balancer, the fault is refused, because it could cut off that traffic.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ BALANCED: Mapping[str, object] = {
 
 _CLASSES = ("azure/application-gateway", "azure-application-gateway", "azure-alb-external")
 _CONTROLLERS = ("alb.networking.azure.io/alb-controller", "application-networking.k8s.aws/gateway-api-controller")
-"""Ingress classes and route controllers that always target pods directly: Azure's, and VPC Lattice."""
+"""The Azure and AWS VPC Lattice ingress classes and controllers, which always send traffic directly to pods."""
 
 _AWS = ("service.k8s.aws/", "eks.amazonaws.com/", "gateway.k8s.aws/", "alb.ingress.kubernetes.io/")
 """Prefixes of the classes, controllers and annotations that indicate an AWS load balancer of any target type."""
@@ -120,9 +120,9 @@ def readable(found: Found, resource: str) -> Sequence[dict[str, Any]]:
 
 
 def unreadable(found: Found, resources: Iterable[str], namespace: str, question: str) -> list[str]:
-    """Return a message if any of these resources could not be listed.
+    """Return a list with one error message if any of ``resources`` could not be listed, or else an empty list.
 
-    The message says that ``question`` cannot be answered, and gives the errors.
+    The message has the form ``cannot determine <question>: <errors>``.
     """
     errors = {resource: error for resource in resources if isinstance(error := found[resource], PlatformError)}
     denied = [resource for resource, error in errors.items() if isinstance(error, Forbidden)]
@@ -135,7 +135,7 @@ def unreadable(found: Found, resources: Iterable[str], namespace: str, question:
 
 
 def network_endpoint_groups(annotations: Mapping[str, str]) -> Iterator[str]:
-    """Yield the Service's annotations that indicate pod-level endpoint groups on a Google Cloud load balancer."""
+    """Yield the names of the Service annotations that show that a Google Cloud load balancer targets pods directly."""
     for name, field in _GROUPS.items():
         try:
             ports = set(json.loads(annotations.get(name) or "{}").get(field) or ())

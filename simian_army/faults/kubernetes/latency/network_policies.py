@@ -18,7 +18,10 @@ _PEERS = {"ingress": "from", "egress": "to"}
 
 
 class Traffic(Value):
-    """Traffic to one port of a set of pods: the pods' namespace and labels, and the port's number and names."""
+    """The destination of some network traffic: one ``port`` on the pods in ``namespace`` that have these ``labels``.
+
+    ``port_names`` are the names by which a NetworkPolicy may refer to that port.
+    """
 
     namespace: str
     labels: Labels
@@ -106,7 +109,10 @@ def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int)
 
 
 def _why(policies: Sequence[Json], direction: str, traffic: Traffic) -> str:
-    """Return a note that ``ipBlock`` rules may not apply to pods; empty if these policies have no such rule."""
+    """Return a hint for an error message: some network plugins do not apply ``ipBlock`` rules to pods.
+
+    Return an empty string if none of the policies has an ``ipBlock`` rule for this traffic.
+    """
     is_by_address = any(_has_addresses(policy, direction, traffic) for policy in policies)
     return " (some network plugins, such as Cilium, never apply ipBlock rules to pods)" if is_by_address else ""
 

@@ -50,9 +50,10 @@ _PORTS: Mapping[int, str] = {
 }
 
 _BLOCK_CLIENTS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}
-"""Servers that are not probed unless the ``probe`` parameter is set, by port.
+"""The ports that are probed only if the ``probe`` parameter is set, each with the type of server that uses it.
 
-They block clients that repeatedly connect without logging in, and other pods may share the probe's source address.
+These servers block an IP address that repeatedly connects without logging in. That could lock out other pods that share
+the probe's source address.
 """
 
 
@@ -99,9 +100,10 @@ def probe_path(fault: Fault) -> str:
 
 
 def find_request(service: Json, pods: Sequence[Json], path: str = "") -> ServiceRequest | None:
-    """Return the HTTP request that measures the Service, based on its pods' readiness probe; None if there is none.
+    """Return the HTTP request to use for measuring the Service's response time, or None if none can be determined.
 
-    ``path`` overrides the probe's path. If there is no readiness probe, ``path`` is requested on the first port.
+    The request is copied from the pods' readiness probe, and ``path``, if given, replaces its path. If there is no
+    readiness probe, ``path`` is requested on the Service's first port.
     """
     address, ports = value_at(service, ("spec", "clusterIP")), items_at(service, ("spec", "ports"))
     found = next((probe for pod in pods if is_ready(pod) for probe in _probes(service, pod)), None)

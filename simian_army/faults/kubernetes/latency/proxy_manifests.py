@@ -53,9 +53,9 @@ _specs = msgspec.json.Decoder(SidecarSpec)  # created here: msgspec crashes if t
 
 
 class ProxyPodPlan(Value):
-    """The proxy pods' configuration, and the ``user`` that they run as.
+    """The configuration of a fault's proxy pods.
 
-    ``named_ports`` maps the name of each named listening port to its number.
+    ``named_ports`` maps container port names to port numbers, and ``user`` is the UID that the pods run as.
     """
 
     spec: SidecarSpec
@@ -82,7 +82,10 @@ def deployment(metadata: Json, labels: Json, plan: ProxyPodPlan, settings: Proxy
 
 
 def pod_of(manifest: Json) -> dict[str, Any]:
-    """Return a pod as the Deployment would create it, including an owner, which some admission policies require."""
+    """Build a Pod from the Deployment's template, for validation in a dry run.
+
+    The Pod gets a placeholder owner reference, because some admission policies reject pods that have no owner.
+    """
     template, metadata = manifest["spec"]["template"], manifest["metadata"]
     name, namespace = metadata["name"], metadata["namespace"]
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": name, "controller": True}

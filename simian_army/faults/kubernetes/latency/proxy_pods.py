@@ -37,7 +37,7 @@ from simian_army.faults.kubernetes.latency.proxy_manifests import (
 from simian_army.sidecar.messages import CONFIRMED, ENDING, ProxiedPort, SidecarSpec, SidecarStatus
 
 LABEL = "simian-army/proxies"
-"""The label that selects proxy pods when they cannot reuse the keys of the Service's own selector."""
+"""The fallback label key for selecting proxy pods, used if no key of the target Service's selector can be reused."""
 
 PERMISSIONS_TO_END = (*allow("list,patch", "pods"), *allow("get", "pods/log"))
 PERMISSIONS = (
@@ -59,10 +59,10 @@ LAST_MEASUREMENT = 10.0
 """Seconds to wait for the final latency measurement after a fault ends."""
 
 REVERT_SECONDS = 5.0
-"""Seconds from the start of a revert until all connections are fast again.
+"""The seconds allowed for a revert to take effect on all connections.
 
-kube-proxy must pick up the Service change, and the kubelet must notify the pods. At the deadline, the pods end the
-fault themselves, which may close connections.
+In this time, kube-proxy must pick up the restored Service, and the kubelet must notify the proxy pods. If the fault's
+deadline arrives first, the proxy pods end the fault themselves, which may close connections.
 """
 
 _LAST_SECONDS = 2.0  # with less time than this left, injecting the fault is pointless
@@ -91,7 +91,8 @@ def new_selector(fault: Fault, now: datetime, keys: Iterable[str] = ()) -> dict[
     - The label value is new for each fault, because an earlier fault's pods may linger for minutes and must get no
       traffic.
     - The selector reuses the ``keys`` of the Service's original selector, because `kubectl apply`, Helm 3 and Argo CD
-      merge selectors. With the same keys, a merge restores the original. With a new key, the result would match no pod.
+      merge selectors instead of replacing them. If the Service is redeployed during the fault, the merge then restores
+      the original selector. An extra key would survive the merge, and the Service would match no pod.
     """
     value = f"{created_object_name(fault)}-{int(now.timestamp()):x}"
     return dict.fromkeys([key for key in keys if key not in TAKEN_LABELS] or [LABEL], value)
@@ -108,7 +109,7 @@ class ProxyPods(Value):
         """Check with a dry run that the server would accept the pods, and that they are within quota.
 
         Raises:
-            Refused: the pods would not start, or would start too late.
+            Refused: the pods would be rejected, or the fault's duration is too short for them to start.
         """
         if (hold := self.fault.hold.total_seconds()) <= REVERT_SECONDS + _LAST_SECONDS:
             problem = "which is too short for the proxy pods to start and for the fault to be reverted"

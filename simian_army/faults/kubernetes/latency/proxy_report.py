@@ -26,7 +26,10 @@ _WORDS: Mapping[str, Callable[[Mapping[str, Any]], str]] = {
 """The description of the requested effect, by toxic type."""
 
 _FEW = 5
-"""The number of probe requests to wait for before reporting, if only some connections are slowed down."""
+"""The number of probe requests to wait for before reporting an inconclusive measurement.
+
+This matters when a fault slows down only some connections, because the first requests may all be unaffected.
+"""
 
 _SAME_TIME = timedelta(seconds=30)
 """The tolerated clock skew between a node and the agent."""
@@ -105,7 +108,10 @@ def _asked(reports: Reports) -> Iterator[str]:
 
 
 def _times(reports: Reports, now: str) -> str:
-    """Format the response times, such as ``p50 1 ms before, 302 ms now (p99 340 ms)``."""
+    """Format the response times, such as ``p50 1 ms before, 302 ms now (p99 340 ms)``.
+
+    ``now`` is the word that labels the measurement taken during the fault: "now" or "during".
+    """
     texts = []
     for name, when in (("before", "before"), ("during", now), ("after", "after")):
         if measurement := _most(reports, name):
@@ -162,12 +168,13 @@ _HIDDEN: Mapping[str, str] = {
     "slow_close": "the probe does not wait for the connection to close",
     "limit_data": "the probe transfers too little data to show the effect",
 }
-"""Maps each toxic type whose effect a successful probe request cannot detect to an explanation for the user."""
+"""The toxic types whose effect does not show in successful probe requests, each with an explanation for the user."""
 
 _SURE = 15
-"""The minimum sample size (requests times toxicity) for concluding that a toxic has no effect.
+"""How many probe requests a toxic should have affected before we conclude that it has no effect.
 
-At this number, a working toxic is missed by chance once in 200,000 times for a delay, and once in 1,000 for jitter.
+That number is the request count multiplied by the toxicity (the fraction of connections affected). At this threshold,
+the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in 1,000 for jitter.
 """
 
 
@@ -185,7 +192,10 @@ def has_effect(spec: SidecarSpec, before: Measurement, during: Measurement) -> b
 
 
 def why_hidden(spec: SidecarSpec, before: Measurement, during: Measurement) -> str:
-    """Return why these requests cannot show the toxics' effect; empty if they can."""
+    """Explain why the probe cannot detect the configured toxics, or return an empty string if it can.
+
+    For example, the probe transfers too little data to reveal a bandwidth limit.
+    """
     types = [toxic["type"] for toxic in spec.toxics]
     if during.failed == during.requests or "latency" in types or _must_fail(spec) or has_effect(spec, before, during):
         return ""

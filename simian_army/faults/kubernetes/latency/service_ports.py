@@ -30,9 +30,10 @@ def port_names(number: int, pods: Sequence[Json]) -> list[str]:
 
 
 def named_ports(service: Json, pods: Sequence[Json]) -> dict[str, int]:
-    """Map the name of each target port to its number. The name may come from the Service or from its pods.
+    """Return the names and numbers of the container ports that the Service routes to, such as ``{"http": 8080}``.
 
-    Proxy pods use the same port numbers and names as the Service's pods, because a NetworkPolicy may use either.
+    A name comes from the Service's ``targetPort`` or from the pods' specs. The proxy pods declare the same names and
+    numbers, because a NetworkPolicy can refer to a port by either.
     """
     targets = list(map(target_port, items_at(service, ("spec", "ports"))))
     by_service = {name: port_numbers(name, pods)[:1] for name in targets if isinstance(name, str)}

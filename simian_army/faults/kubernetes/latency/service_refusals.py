@@ -116,7 +116,10 @@ def _field_reasons(service: Json) -> Iterator[str]:
 
 
 def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str]:
-    """Yield the reasons for refusal that come from the API server, the Service's pods and their NetworkPolicies."""
+    """Yield reasons to refuse the fault, based on objects other than the Service itself.
+
+    This checks the Service's clients (the API server, load balancers and gateways), its pods and their NetworkPolicies.
+    """
     namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
     for called in port.extension_services():
         if (called.scope, called.name) == (namespace, name):

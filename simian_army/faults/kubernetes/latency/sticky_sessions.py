@@ -69,8 +69,8 @@ _HASHES = (
 class Route(Value):
     """An object that routes traffic to a Service, such as an Ingress.
 
-    ``paths`` has one entry for each reference to the Service. An entry lists the nested JSON objects from the outermost
-    one down to the reference, such as a rule and then its backend.
+    ``paths`` locates each reference to the Service within the object. A path is the chain of nested JSON objects that
+    leads to the reference, such as ``(..., rule, backend)``.
     """
 
     kind: str
@@ -114,7 +114,10 @@ def sticky_routes(routes: Sequence[Route]) -> Iterator[str]:
 
 
 def _sticky_setting(path: Sequence[Json]) -> str:
-    """Return the session affinity field of a route, or of its reference to a Service; empty if there is none."""
+    """Return the name of the field that enables sticky sessions, or an empty string if there is none.
+
+    ``path`` is the chain of nested JSON objects to search, from a route down to its reference to the Service.
+    """
     if path[-1].get("sticky") and not path[-1].get("nativeLB"):  # Traefik
         return "sticky"
     if any(part.get("sessionPersistence") for part in path):  # Gateway API

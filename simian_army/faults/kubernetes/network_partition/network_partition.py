@@ -77,7 +77,7 @@ class NetworkPartition(KubernetesFault):
 
     @staticmethod
     def check_params(fault: Fault) -> Isolation:
-        """Validate the names, labels and networks, and return the scope of the partition."""
+        """Validate the fault's parameters, and return an ``Isolation`` that describes the traffic to block."""
         enforcer = fault.params.get("enforcer")
         if enforcer and "/" not in enforcer:
             raise Refused(f"{fault.kind}: enforcer is {enforcer!r}; use NAMESPACE/NAME")

@@ -29,10 +29,11 @@ _OTHER_PROTOCOLS = ("grpc", "h2c", "http2", "kubernetes.io/h2c", "redis", "mysql
 
 
 class Endpoint(Value):
-    """The container ``port`` to test. Without a ``path``, the test only opens connections.
+    """The container port, and optionally the HTTP path, to which a resilience test sends traffic.
 
-    ``lacks_path`` is True if the port is known to serve HTTP but no path is set; in that case, merely opening
-    connections proves little. ``is_readiness_path`` is True if a readiness probe requests the same path.
+    Without a ``path``, the test only opens TCP connections. That is a weak test of an HTTP server, so ``lacks_path`` is
+    True if the port is known to serve HTTP but has no path. ``is_readiness_path`` is True if the pod's readiness probe
+    uses the same path.
     """
 
     port: int
@@ -60,7 +61,8 @@ class Endpoint(Value):
 class Dependency(Value):
     """A service that the workload depends on.
 
-    The workload calls it by any of its ``aliases``, and the sidecar forwards those connections to ``upstream``.
+    ``aliases`` are the host names that the workload may use for the service. The test pod's sidecar receives those
+    connections, and forwards them to the real service at ``upstream``.
 
     ``problem`` is the reason that the dependency cannot be tested, or empty if it can.
     """
@@ -120,9 +122,10 @@ def used_ports(template: Json, endpoint: Endpoint) -> set[int]:
 def find_dependencies(
     port: KubernetesResiliencePort, workload: Workload, services: Sequence[Json], params: Json
 ) -> list[Dependency]:
-    """Return the dependencies listed in the parameters and in the workload's annotation.
+    """Return the dependencies listed in ``params`` and in the workload's ``simian-army/dependencies`` annotation.
 
-    If the ``attended`` parameter is set, the result also includes Services named in the pod template or its ConfigMaps.
+    In a manual run (the ``attended`` parameter), also include any Service whose name appears in the pod template or its
+    ConfigMaps.
     """
     namespace = workload.namespace
     annotations = (at(each, "metadata.annotations") or {} for each in (workload.obj, workload.template))

@@ -28,7 +28,10 @@ RATE = 5
 
 
 class Stage(NamedTuple):
-    """The result of one stage. ``container`` names the container that has the weakness, if known."""
+    """The result of one stage of a dependency test, such as refusing connections.
+
+    ``found`` is the weakness that the stage revealed, if any, and ``container`` is the affected container, if known.
+    """
 
     evidence: str
     found: Weakness | None = None
@@ -153,7 +156,10 @@ def hang(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
 
 
 def _explain_restart(pod: RunningPod, before: Mapping[str, int], after: str, *, is_quiet: bool) -> Stage:
-    """Distinguish a failed liveness probe from a crash. ``is_quiet`` is True if no requests had been sent yet."""
+    """Determine whether a container restarted because its liveness probe failed or because it crashed.
+
+    ``is_quiet`` is True if no test requests had been sent yet, so they cannot have caused the restart.
+    """
     pod.wait_until(lambda: pod.containers_with_event("Killing"), 2 * EVENTS_EVERY)  # the Event may follow the status
     if killed := pod.containers_with_event("Killing", fresh=True):
         if not is_quiet:
