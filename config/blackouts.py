@@ -30,7 +30,7 @@ from simian_army.scheduler.calendars.holidays import (
 
 REFRESH = {"url": timedelta(minutes=10), "file": timedelta(seconds=2)}
 STALE = {"url": timedelta(hours=1), "file": timedelta(minutes=1)}
-"""The defaults for ``refresh`` and ``stale``, which depend on whether the calendar is a URL or a file."""
+"""The default refresh interval (``REFRESH``) and maximum cache age (``STALE``) of a calendar URL or file."""
 
 WORDS = ("weekdays", "daily", "dates", "days", "holidays", "ical", "calendar")
 """The keys that define when a blackout applies. At least one is required."""
@@ -85,7 +85,10 @@ class HolidaysSection(Section):
 
 
 class BlackoutSection(Section):
-    """One blackout window, which applies when all of its conditions match. The URL in ``ical`` may be secret."""
+    """One blackout window: a period without faults. It applies whenever all of its conditions match.
+
+    ``ical`` is treated as a secret, because a calendar's URL may contain an access token.
+    """
 
     weekdays: Days = Field(default=frozenset(), description="Days of the week.")
     daily: Windows | None = Field(
@@ -166,7 +169,10 @@ def shown(ical: str) -> str:
 def unknown_names(
     blackouts: Sequence[BlackoutSection], calendars: Mapping[str, Sequence[BlackoutSection]], monkeys: Collection[str]
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield (key, message, suggestion) for each invalid calendar, and each unknown calendar or monkey name."""
+    """Check that the blackouts refer only to calendars and monkeys that exist, and that the calendars are valid.
+
+    Yield each error as (key, message, suggestion).
+    """
     for number, blackout in enumerate(blackouts):
         where = f"safety.blackouts[{number}]"
         if blackout.calendar and blackout.calendar not in calendars:

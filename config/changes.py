@@ -23,10 +23,12 @@ EVERY = 2.0
 
 @dataclass(slots=True)
 class ConfigWatcher:
-    """Calls ``on_change`` when the configuration changes. An invalid change is rejected, and has no effect.
+    """Watches the configuration file, and calls ``on_change`` after each valid edit.
 
-    ``on_return`` is called when a rejected change is undone and the file matches the active configuration again.
-    Set ``file_is_known`` if the file's current content has already been rejected, so that it is not reported again.
+    An invalid edit is rejected, and the active configuration stays in effect. If the user then undoes that edit,
+    ``on_return`` is called.
+
+    Set ``file_is_known`` if the file's current content has already been rejected, to avoid reporting it twice.
     """
 
     loaded: LoadedConfig
@@ -123,7 +125,11 @@ class SecretReader(Struct):
 
 
 def _expect_same_key(changed: LoadedConfig, loaded: LoadedConfig) -> None:
-    """Reject a changed fleet key, because the ledger and the fault marks on targets are signed with the old key."""
+    """Raise UsageError if the fleet's signing key has changed.
+
+    The key cannot change while the agent runs. The old key was used to sign the ledger, as well as the annotations and
+    tags that record active faults on their targets.
+    """
     if changed.settings.key != loaded.settings.key:
         raise UsageError("the fleet key has changed: to apply it, restart the agent when no fault is active")
 

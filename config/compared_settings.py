@@ -24,11 +24,11 @@ PLACES = {
     "aws": ("accounts", "regions"),
     "toxiproxy": ("endpoints", "opt_in"),
 }
-"""The platform settings to compare. Only those that determine where faults may be injected are included."""
+"""The platform settings on which a CLI command and the agent must agree. They determine where faults may run."""
 
 
 def compared_settings(loaded: LoadedConfig, *, dry_run: bool = False) -> ComparedSettings:
-    """Return a digest of each setting that a command and the agent must agree on.
+    """Hash the settings on which a CLI command and the running agent must agree, so that the two can be compared.
 
     ``dry_run`` is True if ``--dry-run`` was given.
     """

@@ -1,4 +1,8 @@
-"""The ``comparisons`` and ``serve`` sections of simian.yaml: the canary comparisons served to rollout tools."""
+"""The ``comparisons`` and ``serve`` sections of simian.yaml.
+
+``comparisons`` defines how a canary release is compared with the old release. ``serve`` configures the HTTP API from
+which rollout tools fetch the verdict.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ class Serve(Listener):
 
 
 class ComparisonSection(JudgeSection):
-    """Compare a new release with the old one. In the metrics, `$members` expands to each release's name."""
+    """Compare a new release with the old one. In a metric, `$members` stands for the release being measured."""
 
     FOR_ALL: ClassVar[frozenset[str]] = (JudgeSection.FOR_ALL - {"control"}) | {
         "warm_up",

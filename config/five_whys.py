@@ -34,7 +34,10 @@ class Why(Section):
 
 
 class Analysis(Section):
-    """A file that lists the causes of a failed run. If ``run`` is not set, the file can be used for any run."""
+    """A "five whys" file, which lists the causes of a failed run.
+
+    ``run`` is the ID of that run. A file that omits the ID is accepted for any run.
+    """
 
     run: str = ""
     whys: tuple[Why, ...]

@@ -114,12 +114,12 @@ class GameDay(Section):
 
 
 class KnownNames(Value):
-    """The monkeys and faults that the steps of a game day may use.
+    """The available monkeys and faults, against which the steps of a game day are validated.
 
-    ``monkeys`` maps each monkey to its fault duration, and ``faults`` maps each fault to its parameter validator.
-
-    ``check_hold`` yields errors if a step's fault duration, ``hold``, is too long for its monkey or fault.
-    ``lasts`` returns how long the step's fault will last.
+    - ``monkeys``: the duration of each monkey's faults, by monkey name.
+    - ``faults``: a function that validates each fault's parameters, by fault name.
+    - ``check_hold``: yields errors if a step's ``hold`` (fault duration) is too long for its monkey or fault.
+    - ``lasts``: returns how long a step's fault will last.
     """
 
     monkeys: Mapping[str, timedelta]
@@ -173,7 +173,7 @@ def steady_states_of(path: Path) -> dict[int, dict[str, SteadyStateSection]]:
 def misplaced_probes(
     path: Path, sections: Mapping[str, SteadyStateSection], platforms: Collection[str]
 ) -> ConfigError | None:
-    """Return an error if a probe needs a platform that is not configured."""
+    """Return an error that lists the game day's probes whose platform is not configured, or None if there are none."""
     _, lines, _ = read_keys(path, HOW_TO_WRITE)
     wrong = [
         Mistake(str(path), line_of(lines, where), where, *rest) for where, *rest in misplaced(sections, platforms, ())
@@ -191,7 +191,10 @@ def missing_targets(path: Path, reasons: Mapping[int, str]) -> ConfigError:
 
 
 def _probes(game_day: GameDay) -> dict[int, dict[str, SteadyStateSection]]:
-    """Return the probes, indexed by step number and then by key path. Step 0 stands for the whole game day."""
+    """Return a game day's probes as ``{step number: {key path: probe}}``.
+
+    Steps are numbered from 1. The probes that apply to the whole game day are stored under 0.
+    """
     found = {0: keyed(KEY, game_day.steady_state)}
     return found | {n: keyed(f"steps[{n - 1}].{KEY}", step.steady_state) for n, step in enumerate(game_day.steps, 1)}
 

@@ -116,7 +116,11 @@ def _object(kind: type, properties: dict[str, Any]) -> dict[str, Any]:
 
 
 def _notes(declared: object, schema: dict[str, Any]) -> dict[str, Any]:
-    """Return a field's declared description and limits as OpenAPI keywords that suit the type in ``schema``."""
+    """Convert a field's description and limits to OpenAPI keywords.
+
+    The keywords depend on the type in ``schema``. For example, ``max_length`` becomes ``maxItems`` for an array and
+    ``maxLength`` for a string.
+    """
     if isinstance(declared, Meta):
         return {"description": declared.description}
     if not isinstance(declared, FieldInfo):

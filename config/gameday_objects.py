@@ -56,7 +56,7 @@ class GameDayObjects(Section):
     )
 
     def keyed_probes(self) -> dict[str, NamedProbe]:
-        """Return the probes, indexed by their key path in simian.yaml."""
+        """Return the probes, keyed by their path in simian.yaml, such as ``game_day_objects.probes.checkout``."""
         return {f"{KEY}.probes.{name}": probe for name, probe in self.probes.items()}
 
     def mistakes(self, monkeys: Sequence[Any]) -> Iterator[tuple[str, str, str]]:

@@ -127,7 +127,9 @@ class GameDaySpec(Section):
 
 
 def read_spec(values: object, namespace: str, settings: Settings) -> GameDaySpec:
-    """Parse a GameDay's spec. Errors never reveal names that are available only to other namespaces.
+    """Parse and validate the spec of a GameDay object in ``namespace``.
+
+    Error messages never reveal the names of monkeys or probes that only other namespaces may use.
 
     Raises:
         LocatedError: the spec is invalid. The exception lists every error by its key under ``spec``.

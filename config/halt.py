@@ -1,4 +1,8 @@
-"""The ``halt`` and ``watchdog`` sections of simian.yaml: where halts are set and fault records are stored."""
+"""The ``halt`` and ``watchdog`` sections of simian.yaml.
+
+``halt`` names the file and the ConfigMap that act as emergency stops. ``watchdog`` sets where active faults are
+recorded, so that the watchdog can revert them if the agent dies.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ NAME = r"^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?)?$"
 
 
 class HaltSection(Section):
-    """Settings for the halt file and the halt ConfigMap. Either can stop all faults, independently of the ledger."""
+    """Settings for the halt file and the halt ConfigMap. Either one stops all faults, even if the ledger is down."""
 
     file: str = Field(
         default="simian.halt",
@@ -33,7 +37,7 @@ class HaltSection(Section):
 
 
 class WatchdogSection(Section):
-    """Storage settings for watchdog records. The watchdog uses them to revert active faults if the agent dies."""
+    """Storage settings for the records that the watchdog uses to revert active faults if the agent dies."""
 
     namespace: str = Field(
         default="",

@@ -116,7 +116,7 @@ class Immune(Section):
     )
 
     def probes(self, number: int) -> dict[str, SteadyStateSection]:
-        """Return the probes of one ``immune.watch`` entry, indexed by their key path in simian.yaml."""
+        """Return the probes of ``immune.watch[number]``, keyed by paths such as ``immune.watch[0].steady_state[1]``."""
         return keyed(f"immune.watch[{number}].steady_state", self.watch[number].steady_state)
 
     @model_validator(mode="after")

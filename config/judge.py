@@ -27,7 +27,7 @@ MemberQuery = Annotated[
 
 
 class JudgeMetric(Section):
-    """A metric that is compared between a group's affected and unaffected members during a fault."""
+    """A metric used to compare the pods or instances that a fault affects with their unaffected peers."""
 
     name: str = Field(pattern=r"^\S(.{0,58}\S)?$", examples=["latency"], description="Name of the metric in reports.")
     query: MemberQuery | None = Field(
@@ -110,7 +110,10 @@ class JudgeMetric(Section):
         )
 
     def misplaced(self, kind: str) -> Iterator[tuple[str, str, str]]:
-        """Yield an error for each key that is missing or invalid for the metric source ``kind``."""
+        """Check this metric's keys against its source, ``kind``, which is ``prometheus`` or ``cloudwatch``.
+
+        Yield (key, message, suggestion) for each missing or invalid key.
+        """
         if kind == "prometheus":
             if self.query is None:
                 yield "query", "the query is missing", 'use a query such as max(latency_seconds{pod=~"$members"})'

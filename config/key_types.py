@@ -121,13 +121,13 @@ Patterns = Annotated[Names, PATTERNS, AfterValidator(_check_exclusions)]
 KubernetesPatterns = Annotated[
     Names, PATTERNS, AfterValidator(_check_kubernetes_names), AfterValidator(_check_exclusions)
 ]
-"""Patterns for Kubernetes names. A pattern that can never match is an error."""
+"""Wildcard patterns for Kubernetes names. A pattern is rejected if no valid name could match it."""
 Regions = Annotated[
     Names, PATTERNS, AfterValidator(_check_exclusions), AfterValidator(lambda value: tuple(map(_anywhere, value)))
 ]
 """Patterns for ``account/region``. A region without an account matches that region in every account."""
 Some = AfterValidator(_require_some)
-"""A validator that rejects an empty list. It is used for keys that match everything when they are omitted."""
+"""A validator that requires at least one list item, for keys where an empty list would match everything."""
 
 
 def optional_section(description: str) -> Any:

@@ -27,7 +27,10 @@ _REFERENCE = re.compile(r"\$\{(env|file):([^}]*)\}")
 """A reference to a secret in an environment variable or a file."""
 _SHELL_VARIABLE = re.compile(r"\$\{(\w+)\}")
 _SECRET_KEYS = ("key", "ledger", "observe.token", "serve.token")
-"""The keys that hold secrets. Their values must not contain shell-style ``${NAME}``, which is never expanded."""
+"""The keys that hold secrets.
+
+A shell-style ``${NAME}`` is rejected in these keys. It is never expanded, so the literal text would become the secret.
+"""
 _TOP_LEVEL_KEY = re.compile(r"(\w+)(?:\[(\d+)\])?")
 _NOTIFIER_PARAMETER = re.compile(r"notices\[\d+\]\.with\.")
 _TO_REVERT = frozenset({"fleet", "key", "ledger", "platforms", "leader", "halt", "watchdog"})
@@ -35,9 +38,10 @@ _TO_REVERT = frozenset({"fleet", "key", "ledger", "platforms", "leader", "halt",
 
 
 class LoadedConfig(Value):
-    """A valid configuration. ``digest`` is the SHA-256 of its values, excluding secrets.
+    """A configuration that has been loaded and validated.
 
-    ``secrets`` lists the files that the secrets are read from. Call ``with_new_secrets`` to reload them.
+    ``digest`` is the SHA-256 hash of its values, excluding secrets. ``secrets`` lists the files that the secrets were
+    read from; call ``with_new_secrets`` to read those files again.
     """
 
     settings: Settings
@@ -63,7 +67,7 @@ class LoadedConfig(Value):
 
     @contextmanager
     def locating(self) -> Iterator[None]:
-        """Add the file and line number to any ConfigError that is raised in the ``with`` block without them."""
+        """Catch a ConfigError raised in the ``with`` block, fill in any missing file and line, and re-raise it."""
         try:
             yield
         except ConfigError as error:
@@ -102,15 +106,16 @@ def load_monkeys(path: Path, vet: Vet = allow_any_plugin) -> tuple[MonkeyEntry, 
     Monkeys that refer to an unreadable secret are omitted.
 
     Raises:
-        ConfigError: the file is invalid. Errors are ignored in any section or monkey with an unreadable secret.
+        ConfigError: the file is invalid. A section or monkey whose secret cannot be read causes no errors.
     """
     return _read(path, vet).monkeys()
 
 
 def load_for_serving(path: Path) -> LoadedConfig:
-    """Read only ``comparisons``, ``serve`` and, for CloudWatch, ``platforms.aws``. No other section is required.
+    """Load just the sections that the canary comparison server needs.
 
-    In the result, all other settings are placeholders that have no effect.
+    These are ``comparisons``, ``serve`` and, for CloudWatch, ``platforms.aws``. The file may omit all other sections,
+    which are replaced with unused placeholder values.
 
     Raises:
         ConfigError: these sections are invalid, a key is unknown, or there is no comparison.
@@ -196,7 +201,11 @@ def _read(path: Path, vet: Vet) -> _Document:
 
 
 def _without(values: dict[str, Any], error: ConfigError) -> dict[str, Any]:
-    """Return the configuration's values, dropping each top-level list item or section that contains an error."""
+    """Return a copy of the configuration's values without the parts that ``error`` reports as invalid.
+
+    An error under ``monkeys[0]`` drops that one monkey, while an error under ``safety`` drops the whole section.
+    ``error`` is re-raised if a part cannot be dropped, for example because reverts need it.
+    """
     left = dict(values)
     for mistake in error.mistakes:
         where = _TOP_LEVEL_KEY.match(mistake.path)
@@ -231,7 +240,9 @@ def _is_to_revert(path: str) -> bool:
 
 
 def insert_secrets(path: Path, lines: Lines, value: Any, where: str) -> Any:
-    """Resolve the secret references in ``value``, which is found at the key path ``where`` in the file.
+    """Return ``value`` with each ``${env:NAME}`` and ``${file:PATH}`` replaced by the secret that it refers to.
+
+    ``where`` is the value's key path in the file.
 
     Raises:
         ConfigError: a secret cannot be read.

@@ -24,9 +24,10 @@ def read_model(
     how_to_write: str,
     prepare: Callable[[dict[str, Any], Lines], dict[str, Any]] = lambda values, _lines: values,
 ) -> tuple[S, Lines, str]:
-    """Read a YAML file into ``model``, and return the result, each key's line number and the file's text.
+    """Read a YAML file into an instance of ``model``. Return (instance, line number of each key, file text).
 
-    ``prepare`` may modify the values before they are validated.
+    ``how_to_write`` is the advice to show if the file is missing or is not a mapping. ``prepare`` may modify the values
+    before they are validated.
 
     Raises:
         ConfigError: the file is invalid. The message lists every error.
@@ -45,7 +46,10 @@ def locate(error: LocatedError, path: Path, lines: Lines) -> list[Mistake]:
 
 
 def line_of(lines: Lines, where: str) -> int:
-    """Return a key's line number, under its current or former name. If the key is missing, use its closest parent."""
+    """Return the line number of the key at the path ``where``, or of its closest parent if the key is missing.
+
+    A key that has been renamed is also looked up under its old name.
+    """
     by_older_names = re.sub(r"\w+", lambda key: OLDER_KEYS.get(key[0], key[0]), where)
     return lines.get(max(_nearest(lines, where), _nearest(lines, by_older_names), key=len), 1)
 

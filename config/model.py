@@ -18,12 +18,15 @@ from simian_army.core.older_names import KEYS
 from simian_army.core.values import Value, replace
 
 Found: TypeAlias = tuple[str, str, str | None]
-"""A validation error, as (key path, message, suggestion). A suggestion of None is later replaced with an example."""
+"""A validation error, as (key path, message, suggestion).
+
+If the suggestion is None, an example value for the key is filled in later.
+"""
 
 Vet: TypeAlias = Callable[[str, str, Mapping[str, Any], str], object]
-"""A function that validates a plug-in, given the plug-in's kind, name, arguments and platform.
+"""A function that validates a plug-in's configuration, called as ``vet(kind, name, arguments, platform)``.
 
-It raises a ``LocatedError`` that lists any problems. If the plug-in is a monkey, it returns the monkey instance.
+The function raises ``LocatedError`` if there are problems. For a monkey plug-in, it returns the monkey instance.
 """
 
 ON = "true"
@@ -121,7 +124,10 @@ class ValidationInfo(Value):
 
 
 class SectionValidator(Value):
-    """A section's validator method. It checks the given ``keys``, or the whole section if ``keys`` is ``("",)``."""
+    """A validator method, together with the ``keys`` that it checks.
+
+    A validator for the whole section has a single empty string as its key.
+    """
 
     method: Callable[..., Any]
     keys: tuple[str, ...]
@@ -152,10 +158,10 @@ class Section:
     model_fields_set: frozenset[str]
     """The names of the keys that are set explicitly in the file."""
     plugin: Any
-    """The monkey instance that was created while validating this section, if any."""
+    """In a section that configures a monkey, the monkey instance created during validation. Otherwise None."""
 
     def __init__(self, given: frozenset[str]) -> None:
-        """Create an empty section. Its attributes are set later, by ``config/reading.py``."""
+        """Create an empty section for ``config/reading.py`` to fill in. ``given`` names the keys that the file sets."""
         object.__setattr__(self, "model_fields_set", given)
         object.__setattr__(self, "plugin", None)
 
@@ -163,7 +169,7 @@ class Section:
         raise AttributeError(f"{type(self).__name__}.{name} cannot be changed")
 
     def as_value(self, kind: type[V]) -> V:
-        """Create an instance of the class ``kind``, filling each field from the setting of the same name."""
+        """Convert this section to the struct type ``kind``, matching the struct's fields to settings by name."""
         return kind(**{name: getattr(self, name) for name in kind.__struct_fields__})
 
     def model_copy(self, update: Mapping[str, Any]) -> Self:
@@ -178,7 +184,10 @@ class Section:
         return dumped
 
     def given_values(self) -> dict[str, Any]:
-        """Like ``model_dump``, but without defaults, so that the result is stable when a later version adds keys."""
+        """Return the non-default values as JSON-compatible data, without secrets.
+
+        Because defaults are left out, the result does not change when a new release adds a setting.
+        """
         given: dict[str, Any] = to_builtins(self, enc_hook=_given, order="deterministic")
         return given
 

@@ -1,4 +1,4 @@
-"""The monkey settings in simian.yaml that control which targets are selected, how many and how often."""
+"""The settings in simian.yaml that control which targets a monkey selects, how many it selects, and how often."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Approval(Section):
     )
 
     def misplaced(self, on: str) -> list[tuple[str, str, str]]:
-        """Return an error if approvals are not supported on the given platform."""
+        """Check that the platform ``on`` supports approvals (only Kubernetes does), and return a list of any errors."""
         if on == "kubernetes":
             return []
         why = f"approval is not supported on {on}, because approvals rely on Kubernetes annotations and RBAC"
@@ -71,7 +71,7 @@ def _parse_days(value: object) -> object:
 
 
 class EachGroup(Section):
-    """How often to inject a fault into each group. ``mean`` and ``min`` must share a unit: days or working days."""
+    """How often each group gets a fault. Give ``mean`` and ``min`` in the same unit: days or working days."""
 
     mean: Annotated[WholeDays, BeforeValidator(_parse_days)] = Field(
         description="Mean time between two faults in one group, in days or working days."
@@ -168,7 +168,7 @@ class Stages(Section):
 
 
 class Segment(Section):
-    """The subset of targets that a monkey is restricted to. Exactly one of the keys in ``WORDS`` must be set."""
+    """The subset of targets that a monkey may affect. Set exactly one of namespaces, zones, version and percent."""
 
     WORDS: ClassVar[tuple[str, ...]] = ("namespaces", "zones", "version", "percent")
     namespaces: KubernetesPatterns = Field(default=(), description="Namespaces. Kubernetes only.")
@@ -319,7 +319,7 @@ class Select(Section):
 
     @property
     def placement(self) -> tuple[tuple[str, Names], ...]:
-        """Return the configured node and zone patterns, as (``node`` or ``zone``, patterns) pairs."""
+        """Return the node and zone filters that are set, for example ``(("zone", ("eu-west-1a",)),)``."""
         return tuple((kind, patterns) for kind, patterns in (("node", self.nodes), ("zone", self.zones)) if patterns)
 
     def misplaced(self, on: str) -> Iterator[tuple[str, str, str]]:

@@ -30,7 +30,7 @@ _HOST = re.compile(r"!?[a-z0-9.*?\[\]!-]+")
 
 
 class ProxyPods(Section):
-    """Settings for the proxy pods through which latency faults route connections."""
+    """Settings for the proxy pods that latency faults use to slow down connections."""
 
     sidecar: str = Field(
         default="",
@@ -57,7 +57,7 @@ class ProxyPods(Section):
 
 
 def check_hosts(value: Names) -> Names:
-    """Validate the patterns that list the allowed external hosts."""
+    """Validate and return the host name patterns, such as ``*.example.com``, that list the allowed external hosts."""
     for number, pattern in enumerate(value):
         if not _HOST.fullmatch(pattern):
             host = re.sub(r"[:/].*", "", re.sub(r"^\w+://", "", pattern)).lower()

@@ -27,7 +27,9 @@ _ANY_TARGET = Target("", "", "", "", "", "", None, {})
 
 
 def check_use(kind: str, name: str, arguments: Mapping[str, Any], on: str = "") -> object:
-    """Validate one use of a plug-in. ``arguments`` is its ``with`` section, and ``on`` is a monkey's platform.
+    """Check that a plug-in named in the configuration is installed and accepts its arguments.
+
+    ``arguments`` is the plug-in's ``with`` section. For a monkey, ``on`` is the platform that it runs on.
 
     If the plug-in is a monkey, return the instance that was created for the check. Otherwise return None.
 
@@ -100,7 +102,7 @@ def _wrong_names(plugin: Plugin, arguments: Mapping[str, Any]) -> list[Problem]:
 
 
 def _keys_beside(kind: str) -> Collection[str]:
-    """Return the configuration keys that may appear next to ``with`` for a plug-in of this kind."""
+    """Return the keys that belong directly in a monkey, notifier or guard entry, rather than under its ``with``."""
     sections = {"monkey": MonkeyEntry, "notifier": NoticeSection, "guard": GuardPlugin}
     return {key for field in fields_of(sections[kind]).values() for key in field.keys}
 
@@ -140,7 +142,10 @@ def monkey_of(entry: MonkeyEntry) -> Monkey:
 
 
 def markable_kinds(settings: Settings, platform: str) -> tuple[str, ...]:
-    """Return the kinds of object on which the configured faults may leave a mark (a signed annotation or tag)."""
+    """Return the kinds of object that the configured faults may mark.
+
+    A mark is a signed annotation or tag that records an active fault on the object.
+    """
     declared = [FaultOptions.of(fault) for fault in configured_faults(settings, platform)]
     return tuple(sorted({kind for options in declared if options.reversible for kind in options.marked_kinds}))
 
@@ -173,7 +178,7 @@ def _check_platform(fault: str, on: str) -> Problem | None:
 
 
 def _refused_by_fault(monkey: Monkey) -> Iterator[Problem]:
-    """Yield a problem for each parameter that a monkey passes to a fault and that the fault rejects."""
+    """Have the monkey propose a fault for a dummy target, and yield a problem for each invalid fault parameter."""
     name = monkey.needs.faults[0]
     plugin = installed("fault")[name]
     theirs = not plugin.origin.startswith(f"{OURS} ")
@@ -183,12 +188,15 @@ def _refused_by_fault(monkey: Monkey) -> Iterator[Problem]:
 
 
 def _first_named(text: str, arguments: Mapping[str, Any]) -> str:
-    """Return the argument that a message is about: the first one named in the message's first clause."""
+    """Guess which of the ``arguments`` the error message ``text`` is about.
+
+    Return the first argument name that appears before any comma, or an empty string if there is none.
+    """
     return next((word for word in text.partition(",")[0].split() if word in arguments), "")
 
 
 def _wrong_params(arguments: Mapping[str, Any]) -> Iterator[Problem]:
-    """Yield a problem for each fault parameter whose invalid name or value would keep the fault from running."""
+    """Check the fault parameters in a monkey's ``with`` section, and yield a problem for each invalid name or value."""
     faults = [(f"faults[{number}].", entry) for number, entry in enumerate(_listed_faults(arguments))]
     for prefix, entry in [("", arguments), *faults]:
         name, params = str(entry.get("fault")), entry.get("params")

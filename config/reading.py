@@ -42,7 +42,7 @@ class WrongValue(LocatedError):
 
 
 def allow_any_plugin(*_use: object) -> None:
-    """Accept any plug-in without checking it. This is the ``Vet`` for files whose plug-ins need not be installed."""
+    """Accept any plug-in. Pass this function as ``vet`` to read a file without requiring its plug-ins."""
 
 
 def read_section(kind: type[S], values: object, vet: Vet = allow_any_plugin) -> S:
@@ -100,7 +100,7 @@ def _example(field: FieldInfo) -> str:
 
 
 def _unknown_keys(values: Mapping[str, Any], fields: Collection[FieldInfo]) -> dict[str, tuple[str, str]]:
-    """Map each unknown key to the key that was probably intended, if any, and a suggestion."""
+    """Return ``{unknown key: (intended key, suggestion)}``. The intended key is a guess, and may be empty."""
     known = {key for field in fields for key in field.keys}
     return {key: _meant(key, fields) for key in values if key not in known}
 
@@ -127,7 +127,7 @@ def _sections_in(kind: Any) -> Iterator[type[Section]]:
 
 
 def _refuse_contradiction(given: Sequence[tuple[str, Any]]) -> None:
-    """Reject a key that is set to different values under its current name and its alias."""
+    """Raise ValueError if the file sets both a key and its alias, and the two values differ."""
     for alias, other in given[1:]:
         name, value = given[0]
         if other != value:

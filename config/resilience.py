@@ -17,7 +17,7 @@ _SECOND = timedelta(seconds=1)
 
 
 class ResilienceSection(Section):
-    """Settings for testing workloads on an extra pod that receives no real traffic."""
+    """Settings for resilience tests, which test each workload on an extra pod that receives no real traffic."""
 
     image: str = Field(
         default=_DEFAULT.image,

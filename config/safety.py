@@ -31,7 +31,10 @@ OURS, CLUSTERS = "simian-army/", "kubernetes.io/"
 POD_KILLS = ("pod-evict", "pod-delete")
 KUBE_MONKEY_PREFIX = "kube-monkey/"
 KILLERS = {KUBE_MONKEY_PREFIX: "kube-monkey", "chaos.alpha.kubernetes.io/": "chaoskube"}
-"""Maps label prefixes to other chaos tools. These tools only kill pods, so their labels allow no other faults."""
+"""The names of other chaos tools, keyed by their label prefix.
+
+These tools only kill pods, so a workload that opted in with their labels has not agreed to any other kind of fault.
+"""
 
 
 def _check_faults(info: ValidationInfo, key: str, faults: Names) -> None:
@@ -168,7 +171,7 @@ class Quorum(Section):
 
     @property
     def floors(self) -> tuple[str, ...]:
-        """Return which Kubernetes minimums are respected: ``pdb`` (disruption budgets) and ``hpa`` (autoscalers)."""
+        """Return the names of the enabled minimum-size checks: ``pdb`` (disruption budgets), ``hpa`` (autoscalers)."""
         return tuple(name for name in ("pdb", "hpa") if getattr(self, name))
 
 
@@ -201,7 +204,7 @@ def _check_policies(patterns: Names) -> Names:
 
 
 def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
-    """Return the reason why a conformity rule cannot be used to block faults, and a suggestion."""
+    """Explain why the rule ``name`` is not allowed in ``safety.conformity``, as (message, suggestion)."""
     if name in known:
         return f"rule {name} checks the results of past faults, so it cannot be a precondition for faults", "remove it"
     return f"unknown conformity rule {name}", suggest_or_list(name, known)

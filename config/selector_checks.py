@@ -26,7 +26,7 @@ ROLLED_OUT = ("pod", "deployment", "statefulset")
 """The target kinds that support ``schedule.after: rollout``."""
 
 NO_SCOPE = ""
-"""The scope of a cluster-scoped target, which has no namespace."""
+"""The value of ``Target.scope`` for objects that have no namespace, such as nodes."""
 
 
 def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds) -> Iterator[tuple[str, str]]:

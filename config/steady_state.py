@@ -94,14 +94,17 @@ class SteadyStateSection(ProbeSection):
 
     @property
     def seconds(self) -> float:
-        """Return the timeout of one check. The default is long enough to measure the latency of a slow page."""
+        """Return the probe's timeout in seconds.
+
+        If ``timeout`` is not set, the default is extended for CloudWatch metrics and for pages that may respond slowly.
+        """
         slowest = self.within.total_seconds() if self.http and self.within else 0.0
         slowest = 5.0 if self.cloudwatch_metric else 2 * slowest
         return super().seconds if self.timeout else max(super().seconds, min(10.0, slowest))
 
     @property
     def keys_for_target(self) -> list[str]:
-        """Return this probe's keys that depend on the fault's target, such as a query with placeholders."""
+        """Return the settings that make this probe depend on the target, such as a ``query`` with placeholders."""
         queries = {"query": [self.query] if self.query else [], "matchers": self.matchers}
         found = [key for key, texts in queries.items() if any(text.names for text in texts)]
         return [*found, *(["node_pressure"] if self.node_pressure else [])]

@@ -23,7 +23,7 @@ DEEPEST = 50
 """The maximum nesting depth of sections and lists. A real configuration has fewer than ten levels."""
 
 MOST_VALUES = 50_000
-"""The maximum number of keys and values in a file. Without this limit, parsing could take half a minute."""
+"""The maximum number of keys and values in a file. It rejects huge files, which could take half a minute to parse."""
 
 Lines = dict[str, int]
 
@@ -133,7 +133,7 @@ def parse(path: Path, text: str, how_to_write: str = HOW_TO_WRITE) -> tuple[Any,
 
 
 def read_keys(path: Path, how_to_write: str = HOW_TO_WRITE) -> tuple[dict[str, Any], Lines, str]:
-    """Return a file's values by key, the line number of each key, and the file's text.
+    """Read a YAML file that contains a mapping. Return (mapping, line number of each key, file text).
 
     Raises:
         ConfigError: the file cannot be read, or holds no keys.

@@ -88,10 +88,10 @@ class ChaosMonkey:
         return 0 if isinstance(labelled, str) else count_for(labelled.mode)(candidates, rng)
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
-        """Return the fault rate that the group's kube-monkey labels request.
+        """Return how often the group should get a fault, according to its kube-monkey labels.
 
-        If the labels are missing or invalid, return the reason why the group is skipped. Return None if the monkey
-        is not configured to read labels.
+        If the labels are missing or invalid, return a message that explains why the group is skipped. Return None if
+        the monkey is not configured to read labels.
         """
         if not self._labels:
             return None
@@ -101,7 +101,7 @@ class ChaosMonkey:
     def propose(self, candidates: Sequence[Target], rng: Random) -> Iterable[Fault]:
         """Propose a fault for each target, in random order.
 
-        With `one-per-group`, every group appears once before any group appears twice.
+        In `one-per-group` mode, every group gets one proposal before any group gets a second.
         """
         seed = rng.random() if len(self._faults) > 1 else 0.0
         if not self._one_per_group:

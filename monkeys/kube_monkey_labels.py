@@ -45,12 +45,15 @@ class LabelledPace(Value):
 
     @property
     def pace(self) -> Pace:
-        """The fault rate. A fault that is due on a day when the monkey does not run is skipped, not postponed."""
+        """How often the workload gets a fault: once every ``mean_days`` working days, on average.
+
+        If a fault falls on a day when the monkey does not run, it is skipped rather than postponed.
+        """
         return Pace(self.mean_days)
 
     @property
     def mode(self) -> Mode:
-        """The number of pods, expressed as a chaos monkey `mode`."""
+        """The chaos monkey `mode` that corresponds to the kill mode, such as ``"all"`` or ``{"fixed": 2}``."""
         return "all" if self.kill_mode == KILL_ALL else {self.kill_mode: self.number}
 
 
@@ -88,7 +91,10 @@ def _read_labels(target: Target) -> LabelledPace | str:
 
 
 def _values(target: Target, key: str) -> Iterator[LabelValue]:
-    """Yield the values of a label, starting with the workload's. Namespace labels are ignored, as in kube-monkey."""
+    """Yield the value of the label ``key`` on the target's owners (workload first), and then on the target itself.
+
+    Namespace labels are ignored, as in kube-monkey.
+    """
     for level in reversed(target.levels):
         if level.kind != "Namespace" and level.labels and key in level.labels:
             yield LabelValue(level.labels[key], f"{level.kind} {level.name}")

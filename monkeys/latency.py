@@ -50,6 +50,9 @@ class LatencyMonkey:
 
 
 def _defaults(params: Json) -> Json:
-    """Return the default latency parameters. Plug-in faults may rely on these, as version 0.1.0 always passed them."""
+    """Return the default parameters to pass to a latency fault.
+
+    Version 0.1.0 always passed these parameters, so third-party faults may depend on receiving them.
+    """
     common = {"latency": 200, "jitter": 0, "stream": "downstream", "toxicity": 1.0}
     return common if params.keys() <= {*common, "probe"} else {**common, "latency": 0}

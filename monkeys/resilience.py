@@ -30,14 +30,17 @@ class ResilienceMonkey:
 
     @classmethod
     def by_hand(cls, params: dict[str, Any]) -> ResilienceMonkey:
-        """Return a monkey for a manual `simian test` command, which may set any of the test's parameters."""
+        """Create the monkey for `simian test`. Unlike the constructor, this accepts any of the test's parameters."""
         monkey = cls()
         monkey.params = params
         return monkey
 
     @property
     def needs(self) -> Needs:
-        """The fault kind that this monkey proposes, and the facts that it needs to rank workloads by urgency."""
+        """The monkey's requirements: the ``test-pod`` fault, and each workload's revision and last test.
+
+        The revision and last test determine which workloads are tested first.
+        """
         return Needs(faults=(TEST_POD,), facts=(REVISION, LAST_TEST))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:

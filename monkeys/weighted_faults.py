@@ -59,10 +59,10 @@ def parse_fault_params(key: str, value: object) -> Json:
 
 
 def propose_fault(faults: Sequence[WeightedFault], target: Target, seed: float) -> Fault:
-    """Propose one of the faults for a target, with the others as alternatives (`Fault.instead`) in random order.
+    """Propose a fault for the target, chosen at random in proportion to the weights.
 
-    The first fault that applies to the target is injected. Each applicable fault comes first with a probability
-    proportional to its weight. The order depends only on the seed and the target.
+    The remaining faults are shuffled by weight and attached as fallbacks in ``Fault.instead``. The first one that
+    applies to the target is injected. The same seed and target always give the same order.
     """
     rng = Random(f"{seed!r}/{target.id}")  # noqa: S311 - must be reproducible, not secret
     # Efraimidis-Spirakis weighted shuffle: sort by random ** (1 / weight), descending. The first element of any subset

@@ -30,9 +30,9 @@ UNREADABLE = Fix("other", "make sure that the calendar can be read; an unreadabl
 class BlackoutGuard(Value):
     """Deny faults during a blackout of the fleet or an affected workload.
 
-    ``windows`` apply to the whole fleet and use local time in ``zone``. An entry in ``calendars`` applies only if a
-    label selects it by name. That label can be on the target, on anything else that the fault harms, or on their
-    workloads and namespaces.
+    ``windows`` apply to the whole fleet and use local time in ``zone``. A calendar in ``calendars`` applies only if a
+    label names it. The guard looks for that label on every object that the fault harms, including the target, and on
+    each such object's workload and namespace.
     """
 
     name: ClassVar[str] = "blackout"
@@ -65,7 +65,8 @@ class BlackoutGuard(Value):
     ) -> Verdict:
         """Deny if ``now`` falls in one of the blackout windows.
 
-        ``chosen`` maps each calendar to the object whose label selected it.
+        If the windows are calendars named in labels, ``chosen`` maps each calendar's name to the labelled object, for
+        use in the message. For fleet-wide windows, ``chosen`` is None.
         """
         if not windows:
             return Verdict(self.name, allowed=True, reason="not applicable: no blackouts are configured")
@@ -129,9 +130,9 @@ def _harmed(scene: Scene) -> Iterator[Target]:
 
 
 def _chosen_calendars(target: Target) -> Iterator[tuple[str, str]]:
-    """Yield each calendar that a label selects, with the object that carries the label.
+    """Yield (calendar name, labelled object) for each calendar label on the target, its owners or its namespace.
 
-    Unreadable labels can be skipped, because the ``opt-in`` guard already denies the fault in that case.
+    Objects whose labels cannot be read are skipped, because the ``opt-in`` guard denies the fault in that case.
     """
     if CALENDAR in target.labels:
         yield target.labels[CALENDAR], str(target)

@@ -28,7 +28,7 @@ class BlastRadiusGuard(Value):
 
     Static pods, finished pods and DaemonSet pods that the fault leaves running do not need to opt in. Pods in a
     namespace that matches ``protected`` cannot opt in. ``also`` lists other tools' labels that count as an opt-in.
-    ``own`` indicates which fault kinds require a fault-specific opt-in label.
+    ``own`` maps a fault kind to True if it requires an opt-in label that names the fault.
     """
 
     name: ClassVar[str] = "blast-radius"
@@ -76,10 +76,10 @@ class BlastRadiusGuard(Value):
 
 
 def _fix_for(target: Target, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
-    """Return the fix for the affected targets that did not opt in.
+    """Suggest what to do when a fault on ``target`` would also harm objects that have not opted in.
 
-    If they all belong to one workload in the same scope as ``target`` (for example, the pods behind a Service), the fix
-    is to add a label. Otherwise the fix is to ask their owners.
+    If those objects all belong to one workload in the target's namespace or region (the pods behind a Service, for
+    example), suggest labelling that workload. Otherwise suggest asking the objects' owners.
     """
     fixes = {verdict.fix for _, verdict in refusals}
     workloads = {(other.scope, other.group) for other, _ in refusals}
@@ -96,7 +96,7 @@ def _fix_for(target: Target, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
 
 
 def _summary(others: Sequence[Target]) -> str:
-    """List the targets by workload, for example ``6 more, from shop/Deployment/cart, shop/Deployment/web``."""
+    """Count the other affected targets and name their workloads, as in ``6 more, from shop/Deployment/cart``."""
     workloads = list(dict.fromkeys(other.group or str(other) for other in others))
     unnamed = len(workloads) - LISTED
     named = ", ".join(workloads[:LISTED]) + (f" and {counted(unnamed, 'other workload')}" if unnamed > 0 else "")

@@ -47,8 +47,8 @@ class BudgetGuard(Value):
         tests: the limit on concurrent resilience tests. These tests are excluded from all other limits.
         week: the working week, for cooldowns that are measured in working days.
 
-    A target without a group is counted together with its peers and all other ungrouped targets in the same scope. Nodes
-    are always counted together.
+    For the per-group limits, all ungrouped targets in one scope (such as a namespace) are treated as a single group. So
+    are all nodes.
     """
 
     name: ClassVar[str] = "budget"
@@ -99,9 +99,10 @@ class BudgetGuard(Value):
 
 
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Yield the default advice for exhausted limits that have no specific fix: wait until an active fault ends.
+    """Suggest waiting until an active fault ends, if a limit in ``full`` has no suggested fix of its own.
 
-    Also suggest raising those limits, unless one of them is ``per_group`` or ``max_percent``.
+    ``full`` holds the limits that have been reached. The advice also mentions raising the limits, unless one of them is
+    ``per_group`` or ``max_percent``.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -143,7 +144,10 @@ class Limits(Value):
     cooldown: Gap | None = None
 
     def since(self, now: datetime, week: WorkingWeek) -> Iterator[datetime]:
-        """Yield the start of the look-back period of each limit that counts finished faults."""
+        """Yield the start of the period in which past faults count, for each time-based limit that is set.
+
+        These limits are ``per_hour``, ``per_day`` and ``cooldown``.
+        """
         if self.per_hour is not None:
             yield now - HOUR
         if self.per_day is not None:
@@ -168,10 +172,10 @@ class Count(NamedTuple):
 
 
 class BudgetCounter(Value):
-    """Evaluates one budget for one target.
+    """Checks a proposed fault against each limit of one budget, either the fleet's or a monkey's.
 
-    ``spent`` holds the faults that count against the budget. For a monkey's own budget, ``whose`` is the prefix that is
-    added to the names of its limits.
+    ``spent`` holds the earlier faults that count against the budget. For a monkey's budget, ``whose`` is prepended to
+    limit names in messages, to distinguish them from the fleet's limits.
     """
 
     limits: Limits
@@ -255,11 +259,10 @@ class BudgetCounter(Value):
         return self._count_open("per_namespace", f" in namespace {target.scope}", in_scope, limit)
 
     def _count_place(self, kind: str, limit: int) -> Count:
-        """Check a per-node, per-zone or per-region limit.
+        """Check the limit on active faults per node, zone or region, depending on ``kind``.
 
-        If the target spans several nodes, zones or regions, the one with the most faults is checked.
-
-        A fault whose node, zone or region is unknown counts against all of them.
+        Taking zones as an example: a target that spans several zones is checked in the zone with the most faults, and
+        an active fault whose zone is unknown counts in every zone.
         """
         target, name = self.scene.fault.target, f"per_{kind}"
         places = places_of(target.facts).get(kind)
@@ -320,7 +323,7 @@ class BudgetCounter(Value):
 
     @property
     def _kind(self) -> str:
-        """The kind of object that percentage limits count. If the target is a whole workload, they count its pods."""
+        """The kind of object counted for percentage limits: ``pod`` for a whole workload, or else the target's kind."""
         target = self.scene.fault.target
         return "pod" if is_whole_group(target) else target.kind
 
@@ -330,9 +333,9 @@ class BudgetCounter(Value):
         return f"{number} {place}" if place.is_named else number
 
     def _share_fix(self, name: str, percent: int, size: int) -> Fix:
-        """Return the fix for a percentage limit that rounds down to zero faults.
+        """Suggest what to do when a percentage limit rounds down to zero faults, as 10% of 3 pods does.
 
-        The fix is to add members or, if the limit is 0%, to raise the limit.
+        The advice is to add members or, if the limit is 0%, to raise the limit.
         """
         if not percent:
             return Fix("setting", f"raise {name}: a limit of 0 allows no faults", name)
@@ -413,17 +416,18 @@ class BudgetCounter(Value):
 
 
 def late_start(period: timedelta) -> timedelta:
-    """Return how long before the end of a limit's period the next fault may start.
+    """Return how early a fault may start before a cooldown or rate-limit period has fully elapsed.
 
-    This tolerance is ``LATE_START``, or 5% of the period if that is shorter.
+    This tolerance allows for small scheduling delays. It is ``LATE_START`` or 5% of the period, whichever is shorter.
     """
     return min(LATE_START, period / 20)
 
 
 def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
-    """Return the earlier faults in the target's group.
+    """Return the earlier faults in ``spent`` that count against the target's group.
 
-    If the target has no group, return the faults on the target, its peers and similar targets in its scope.
+    If the target has no group, return the faults on the target itself, on ``scene.peers``, and on other ungrouped
+    targets in the same scope (such as a namespace).
     """
     target = scene.fault.target
     if _has_group(target):
@@ -433,16 +437,19 @@ def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
 
 
 def _is_similar(target: Target, attempt: Attempt) -> bool:
-    """Return whether an earlier fault counts against the per-group limits of ``target``, which has no group.
+    """Return whether an earlier fault counts as being in the same group as ``target``, which has no real group.
 
-    Ungrouped targets in the same scope (such as a namespace) share these limits. So do all nodes, even those with an
-    owner. Nodes are matched by their empty scope, which no other target has.
+    All ungrouped targets in one scope (such as a namespace) are treated as a group. So are all nodes, even those with
+    an owner. Only nodes have an empty scope, so comparing scopes is enough to recognize them.
     """
     return attempt.scope == target.scope and (target.kind == "node" or not attempt.group)
 
 
 class Place(Value):
-    """A phrase for messages, such as ``in namespace shop``. ``is_named`` is true if it names a group or a namespace."""
+    """A phrase that says where a limit applies, such as ``in namespace shop``, for use in messages.
+
+    ``is_named`` is true if the phrase contains the name of a group or namespace.
+    """
 
     text: str
     is_named: bool = True

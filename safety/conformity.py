@@ -21,9 +21,9 @@ class RuleChecker(Value):
     """Checks the workloads of one platform against the conformity rules.
 
     - ``kinds``: the workload kinds that the rules apply to.
-    - ``facts``: the facts that the rules read.
-    - ``read``: looks up targets.
-    - ``check``: returns a finding for each violation or unreadable fact.
+    - ``facts``: the keys that the rules read from ``Target.facts``.
+    - ``read``: returns the targets that match a selector.
+    - ``check``: returns a finding for each rule that is violated or whose data cannot be read.
     """
 
     kinds: tuple[str, ...]
@@ -35,8 +35,8 @@ class RuleChecker(Value):
 class ConformityGuard(Value):
     """Deny faults on workloads that break a rule named in `safety.conformity`.
 
-    A workload or fact that cannot be read counts as a violation. ``checkers`` holds one checker per platform. Faults
-    are allowed on workload kinds that the checker does not cover.
+    The fault is also denied if the workload, or other data that a rule needs, cannot be read. ``checkers`` holds one
+    checker per platform. Faults are allowed on workload kinds that the checker does not cover.
     """
 
     name: ClassVar[str] = "conformity"

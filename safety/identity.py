@@ -21,7 +21,10 @@ PLACES = {"kubernetes": "cluster", "aws": "account", "toxiproxy": "server"}
 
 
 def setting_for(platform: str, *names: str) -> str:
-    """Return the YAML that allows faults in a cluster, accounts or servers, such as ``cluster_uid: 5f1c0a52``."""
+    """Return the line of simian.yaml that would allow faults in the named cluster, AWS accounts or toxiproxy servers.
+
+    For example: ``cluster_uid: 5f1c0a52``.
+    """
     key = KEYS.get(platform, "id")
     return f"{key}: {json.dumps(names) if key.endswith('s') else names[0]}"
 
@@ -29,11 +32,11 @@ def setting_for(platform: str, *names: str) -> str:
 class IdentityGuard(Value):
     """Deny faults on any cluster, account or region that the configuration does not name.
 
-    A dry run skips the ID and region checks.
+    A dry run skips the ID and region checks. Each attribute is keyed by platform:
 
-    For each platform, ``known`` holds the allowed cluster UID, accounts or endpoints, ``servers`` the API URL, and
-    ``regions`` the allowed regions. If a platform is missing from ``servers`` or ``regions``, that check is skipped.
-    All faults are denied on a platform missing from ``known``.
+    - ``known``: the allowed cluster UID, accounts or endpoints. A platform with no entry gets no faults.
+    - ``servers``: the expected API URL. With no entry, the URL is not checked.
+    - ``regions``: the allowed regions. With no entry, the region is not checked.
     """
 
     name: ClassVar[str] = "identity"

@@ -39,7 +39,10 @@ class MinAgeGuard(Value):
         return _verdict(old >= self.minimum, age(old), self.minimum)
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return whether the target is too young, or of unknown age."""
+        """Return whether the target may get a different verdict from the rest of its group.
+
+        That is the case if the target is too young or its age is unknown.
+        """
         return self.minimum > ZERO and (target.created is None or now - target.created < self.minimum)
 
     def changes(self, target: Target, now: datetime) -> datetime | None:

@@ -100,7 +100,7 @@ class MyselfGuard(Value):
     """Deny faults that harm Simian Army itself.
 
     This covers the agent's own pod, namespace, node, EC2 instance and ECS task, its ledger database, and anything
-    labelled as Simian Army. An empty field means that the value is unknown.
+    labelled as Simian Army. The attributes identify these resources, and are empty if unknown.
     """
 
     name: ClassVar[str] = "myself"
@@ -124,7 +124,10 @@ class MyselfGuard(Value):
         return Verdict(self.name, allowed=False, reason=part, fix=FIX) if part else OTHER
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return whether the target is part of Simian Army, and so must be checked separately from its group."""
+        """Return whether the target may get a different verdict from the rest of its group.
+
+        That is the case if the target is part of Simian Army.
+        """
         del now
         try:
             return bool(self._own_part(target))
@@ -172,7 +175,10 @@ class MyselfGuard(Value):
 
 
 def _node_names(target: Target) -> tuple[str, ...]:
-    """Return the node names under which the target may appear in a cluster."""
+    """Return the Kubernetes node names that may refer to the target.
+
+    These are a node's own name, or an EC2 instance's name and host name. Other targets have none.
+    """
     if target.kind == "instance":
         return target.name, str(target.facts.get("host", ""))
     return (target.name,) if target.kind == "node" else ()

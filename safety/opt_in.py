@@ -51,10 +51,11 @@ NO_WORKLOAD = frozenset({"Namespace", "ReplicaSet"})  # a ReplicaSet has the sam
 
 
 class ForeignLabel(Value):
-    """Another tool's label, which allows ``faults`` when set to ``value`` and denies them when set to anything else.
+    """Another chaos tool's label that is accepted as an opt-in.
 
-    ``annotation`` means that the key is a Kubernetes annotation. ``on_workload`` means that the label counts only on
-    workloads, not on their pods.
+    The fault kinds in ``faults`` are allowed if the label equals ``value``, and denied if it has any other value. If
+    ``annotation`` is true, ``key`` names a Kubernetes annotation instead of a label. If ``on_workload`` is true, the
+    label must be on the workload rather than on its pods.
     """
 
     key: str
@@ -65,8 +66,10 @@ class ForeignLabel(Value):
 
 
 class ConsentKeys(Value):
-    """The label keys that decide whether a target has opted in to one kind of monkey (``use``) and fault.
+    """The label keys to look for when checking whether a target has opted in to a fault.
 
+    - ``use``: the label for the kind of monkey, such as ``simian-army/chaos``.
+    - ``fault``: the label for this particular fault, such as ``simian-army/chaos.pod-evict``.
     - ``others``: other tools' opt-in labels that are accepted on a workload, by key.
     - ``anywhere``: the subset of ``others`` that is accepted on any object, such as a pod or a namespace.
     - ``names``: display names of the labels that are accepted on any object.
@@ -87,7 +90,7 @@ class ConsentKeys(Value):
 class LevelConsent(Value):
     """The opt-in decision for one object (the target, an owner or the namespace), and the label that determined it.
 
-    ``key`` is the label to enable in order to fix a denial.
+    If the fault is denied, ``key`` is the label that the user should set to ``enabled`` to allow it.
     """
 
     allowed: bool
@@ -98,12 +101,12 @@ class LevelConsent(Value):
 
 
 def consent(use: str, fault: str, target: Target, also: tuple[ForeignLabel, ...] = (), *, own: bool = False) -> Verdict:
-    """Return a verdict on whether ``target`` has opted in to ``fault`` for the kind of monkey given by ``use``.
+    """Check whether ``target`` has opted in to ``fault``. ``use`` is the kind of monkey, such as ``chaos``.
 
     The verdict names the object whose label determined the result, such as the workload or the namespace.
 
-    A node needs no label, because its pods must opt in instead. ``also`` lists other tools' opt-in labels. If
-    ``own`` is true, only the fault-specific label allows the fault.
+    A node needs no label, because its pods must opt in instead. ``also`` lists other tools' opt-in labels. If ``own``
+    is true, the opt-in label must name the fault, as in ``simian-army/<use>.<fault>``.
     """
     if later := target.facts.get(LABELS_LATER):
         return Verdict(GUARD, allowed=False, reason=str(later), fix=Fix("wait", "wait until the target is available"))
@@ -212,7 +215,10 @@ def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, F
 
 
 def _only_own(decision: LevelConsent, key: str) -> LevelConsent:
-    """Turn an opt-in into a denial unless it comes from the fault-specific label ``key``."""
+    """Adjust the decision for a fault that requires its own opt-in label, ``key``.
+
+    If a more general label allowed the fault, return a denial. Otherwise return the decision unchanged.
+    """
     if not decision.allowed or decision.label == key:
         return decision
     why = f" is not enough: this fault requires its own opt-in, so set {key}=enabled"
@@ -312,8 +318,8 @@ class OptInGuard(Value):
     - ``by_name``: for platforms without labels, the names of the targets that have opted in. These are shell-style
       patterns, and a leading ``!`` excludes.
     - ``also``: other tools' labels that are accepted as an opt-in.
-    - ``own``: indicates which fault kinds require a fault-specific opt-in. On a platform without labels, these faults
-      require the target's exact name to be listed.
+    - ``own``: maps a fault kind to True if it requires an opt-in label that names the fault. On a platform without
+      labels, these faults require the target's exact name to be listed.
     """
 
     name: ClassVar[str] = GUARD

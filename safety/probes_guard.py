@@ -19,9 +19,9 @@ FIX_JUDGE = Fix(
 )
 
 CompareGroups: TypeAlias = Callable[[Fault, Sequence[Target]], str]
-"""A function that explains why the canary judge cannot compare the affected members with the rest of their group.
+"""A function that checks whether the canary judge can compare a fault's targets with their unaffected peers.
 
-It returns an empty string if the comparison is possible.
+It returns an empty string if the comparison is possible, and otherwise the reason why not.
 """
 
 

@@ -55,11 +55,11 @@ def _matches_nothing(_: object) -> bool:
 
 
 class SparedMembers(Value):
-    """The group members that faults must never stop.
+    """Identifies the pods or instances that faults must never stop, such as a database's primary.
 
-    These are the members whose labels match ``query`` and, if ``ordinal_zero`` is true, the first pod of a StatefulSet.
-
-    ``leads`` is the compiled query. An empty query matches nothing.
+    - ``query``: a label selector for the members to spare. An empty selector matches nothing.
+    - ``ordinal_zero``: if true, the first pod of a StatefulSet is spared too.
+    - ``leads``: the compiled form of ``query``.
     """
 
     query: str = ""
@@ -99,7 +99,7 @@ def _is_first(target: Target, first: int) -> bool:
 
 
 class _Group(Value):
-    """The details of a group that appear in the text of a suggested fix.
+    """Describes a group, such as a Deployment, for use in the advice that accompanies a denial.
 
     ``noun`` is the word for its members, such as ``pods``. ``is_target`` is true if the fault targets the whole group.
     """
@@ -110,7 +110,7 @@ class _Group(Value):
 
     @classmethod
     def of(cls, target: Target, name: str) -> Self:
-        """Describe the named group, which is affected by a fault on ``target``."""
+        """Create the description of the group called ``name``. ``target`` is the fault's target."""
         noun = "pods" if target.platform == "kubernetes" else "tasks" if target.kind == "task" else "instances"
         return cls(name, noun, is_whole_group(target) and target.group == name)
 
@@ -135,8 +135,9 @@ class QuorumGuard(Value):
         spared: the members that are never stopped.
         stops_by: overrides ``stops`` for kinds whose effect depends on their parameters.
 
-    Every other limit on the group's size (see ``Health.floors``) must still be met with all active faults plus the new
-    one. A fault that stops its whole blast radius is checked against each affected group.
+    The new fault and the active ones together must also respect the group's own minimums (``Health.floors``), such as a
+    PodDisruptionBudget. A fault that stops members of several groups, such as a node drain, is checked against each
+    group.
     """
 
     name: ClassVar[str] = "quorum"
@@ -294,15 +295,18 @@ class QuorumGuard(Value):
 
 
 def goes(other: Target) -> bool:
-    """Return whether ``other`` is a group member that would go down if the fault stopped its whole blast radius."""
+    """Return whether a group would lose the member ``other`` as a side effect of a fault, such as a node drain.
+
+    Targets that have no group, are already terminating or will keep running do not count.
+    """
     facts = other.facts
     return bool(other.group) and is_harmed(other) and True not in (facts.get("terminating"), facts.get(STAYS_UP))
 
 
 def _worst_case(most: int, count: MemberCount) -> MemberCount:
-    """Assume the worst case for a fault that stops at most ``most`` members, and return the adjusted count.
+    """Return ``count`` adjusted for a fault that stops no more than ``most`` members at a time.
 
-    The members that are ready and have no active fault are assumed to be stopped first.
+    Which members will be stopped is unknown, so assume the worst: those that are ready and have no active fault.
     """
     still_ready, ready = count.still_ready, count.health.up
     going = sorted(count.going, key=lambda uid: (uid in still_ready, uid not in ready, uid))

@@ -1,4 +1,4 @@
-"""The ``recovery`` guard: groups affected by a failed run get no more faults until the cause is recorded."""
+"""The ``recovery`` guard: after a failed run, the affected groups get no faults until `simian analyse` is run."""
 
 from __future__ import annotations
 

@@ -43,7 +43,8 @@ class Segment(Value):
 class SegmentGuard(Value):
     """Deny faults outside the monkey's `segment`.
 
-    ``monkeys`` is keyed by monkey name. Zones are left to ``ZoneGuard``, because target listings do not include them.
+    ``monkeys`` maps each monkey's name to its segment. This guard runs before a target's zone is known, so
+    ``ZoneGuard`` checks zones separately.
     """
 
     name: ClassVar[str] = NAME
@@ -71,7 +72,7 @@ class SegmentGuard(Value):
 class ZoneGuard(Value):
     """Deny faults outside the zones of the monkey's `segment`.
 
-    A target's zone is known only after the target has been read in full.
+    This is separate from ``SegmentGuard``, which runs before a target's details, including its zone, are fetched.
     """
 
     name: ClassVar[str] = ZONE

@@ -54,7 +54,10 @@ class SelectGuard(Value):
         return _verdict(scene.entry, _exclusion(queries, scene.fault.target, scene.now))
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return whether the target is too young for at least one monkey, or of unknown age."""
+        """Return whether the target may get a different verdict from the rest of its group.
+
+        That is the case if the target is younger than some monkey's ``select.min_age``, or its age is unknown.
+        """
         return target.created is None or self.changes(target, now) is not None
 
     def changes(self, target: Target, now: datetime) -> datetime | None:
@@ -117,7 +120,10 @@ def _mismatch(query: str, labels: Mapping[str, str], *, annotations: bool = Fals
 
 @lru_cache(maxsize=256)
 def _parse(query: str, *, annotations: bool) -> tuple[LabelMatcher, tuple[tuple[str, str], ...]]:
-    """Compile a query, and pair each of its keys with the key under which it appears in a target's labels."""
+    """Compile a label selector. Return the matcher, and a (selector key, key in ``Target.labels``) pair for each key.
+
+    The two keys differ only for annotations, which are stored among the labels with the prefix ``annotation:``.
+    """
     return compile_query(query), tuple((key, annotation_key(key) if annotations else key) for key in query_keys(query))
 
 

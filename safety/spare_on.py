@@ -15,9 +15,9 @@ from simian_army.core.text import maybe_quoted
 from simian_army.core.values import Value
 
 KEYS = (annotation_key(SPARE_ON), SPARE_ON)
-"""The keys under which a target lists its excluded dates: one for the annotation, and one for the label or AWS tag.
+"""The keys of ``simian-army/spare-on`` in ``Target.labels``: as an annotation, and as a label or AWS tag.
 
-Accepting either form is safe, because the value can only deny faults.
+Accepting both forms is safe, because the dates that they list can only block faults, never allow them.
 """
 
 NOT_SPARED = Verdict("spare-on", allowed=True, reason=f"{SPARE_ON} is not set on any affected target")
@@ -75,7 +75,7 @@ class SpareOnGuard(Value):
 
 
 def _values(target: Target, name: str) -> Iterator[tuple[str, str]]:
-    """Yield ``(place, value)`` for each spare-on annotation or label that applies to the target."""
+    """Yield (object name, value) for each spare-on annotation or label on the target, its owners or its namespace."""
     yield from _values_in(target.labels, name)
     for level in target.levels:
         if level.labels:  # if the labels are unreadable, the `opt-in` guard denies the fault

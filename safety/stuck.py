@@ -22,7 +22,7 @@ NONE_STUCK = Verdict("stuck", allowed=True, reason="all earlier faults were reve
 class StuckGuard(Value):
     """Deny faults of the same type or in the same group as a stuck fault (one whose revert keeps failing).
 
-    Once ``most`` faults are stuck, all faults are denied. A stuck fault whose kind is unreadable blocks every kind.
+    All faults are denied if the number of stuck faults reaches ``most``, or if a stuck fault's type is unknown.
     """
 
     name: ClassVar[str] = "stuck"

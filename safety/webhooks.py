@@ -20,7 +20,7 @@ LISTED = 10
 """The maximum number of pods listed in a denial message; the rest are only counted."""
 
 TEMPLATE = "PodTemplate"
-"""The entry in a workload's ``levels`` that holds its pod template's labels."""
+"""The ``kind`` of the entry in ``Target.levels`` that holds the labels of a workload's pod template."""
 
 CHOOSE_ANOTHER = Fix("other", "choose another target: if this one is down, the API server may reject every change")
 UNREADABLE = Fix("other", "fix the reported problem, so that the agent can find the Services that the API server calls")
@@ -31,7 +31,9 @@ class WebhooksGuard(Value):
 
     Without these pods, some objects in the cluster could not be created, changed or read. A workload is matched by the
     labels of its pods. An object that creates no pods, such as a ConfigMap, is assumed to affect every pod in its
-    namespace. If ``port`` is None, all faults are allowed.
+    namespace.
+
+    ``port`` is the client that looks up the Services that the API server calls. If it is None, all faults are allowed.
     """
 
     name: ClassVar[str] = "webhooks"
@@ -69,7 +71,7 @@ class WebhooksGuard(Value):
             self.port.read_ahead()
 
     def _serves(self, port: WebhookServices, services: Sequence[ExtensionService], target: Target) -> Iterator[str]:
-        """Describe each Service that the API server calls and that depends on the target."""
+        """Yield a denial message for each webhook or API Service that the target backs, or may back."""
         labels = _pod_labels(target)
         for service in services:
             selector = port.selector(service) if service.scope == target.scope else None

@@ -67,7 +67,10 @@ def seed_of(fleet_seed: str, monkey: str) -> str:
 def first_run_outside(
     windows: Sequence[BlackoutWindow], schedule: Schedule, after: datetime, zone: ZoneInfo, seed: str
 ) -> datetime | None:
-    """Return the first scheduled run time outside all blackout windows, or None if a bounded search finds none."""
+    """Return the time of the first scheduled run after ``after`` that is not in a blackout.
+
+    Return None if no such run is found. The search gives up after skipping ``BLACKOUTS`` blackouts.
+    """
     for _ in range(BLACKOUTS):
         at = next(upcoming(schedule, after, zone, seed), None)
         free = free_from_all(windows, at, zone) if at else None

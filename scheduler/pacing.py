@@ -96,7 +96,7 @@ class Pacing(Value):
         return f"not selected in this run: faults occur at random, on average {pace}"
 
     def rate(self, turn: Turn | None, pace: Pace) -> float:
-        """Return the probability that a group is due for a fault in this scheduled run, averaged over all seeds."""
+        """Return the probability that any given group is due for a fault in this run, ignoring the actual seed."""
         if turn is None or (pace.working and turn.no_working_day):
             return 0.0
         return min(self._chance(turn.run.entry, pace) / turn.count, 1.0)
@@ -125,7 +125,7 @@ class Pacing(Value):
         return fires
 
     def _chance(self, monkey: str, pace: Pace) -> float:
-        """Return the expected number of faults per group on a day when the monkey fires. It can exceed 1."""
+        """Return the average number of faults that a group gets on a day when the monkey runs. This may exceed 1."""
         key = monkey, pace
         if key not in self._chances:
             self._chances[key] = self._compute_chance(monkey, pace)
@@ -155,9 +155,10 @@ class Pacing(Value):
 
 
 class FiringDays(Value):
-    """The days on which a monkey runs during a sample period, whose days are numbered from 0 to ``days`` - 1.
+    """The days on which a monkey runs during a sample period, used to calculate the daily probability of a fault.
 
-    If the fault rate counts only working days, other days are left out of the numbering.
+    ``days`` is the length of the period, and ``fires`` holds the zero-based numbers of the days with a run. If the
+    fault rate is given in working days, only working days are numbered.
     """
 
     days: int
@@ -183,7 +184,10 @@ class FiringDays(Value):
         return self.days / faults
 
     def chance_for(self, mean: float, least: int) -> float:
-        """Return the daily fault probability (capped at 1) that gives an average of ``mean`` days between faults."""
+        """Return the daily fault probability (capped at 1) that gives an average of ``mean`` days between faults.
+
+        ``least`` is the minimum number of days between two faults.
+        """
         low, high = 0.0, 1.0
         for _ in range(HALVINGS):
             middle = (low + high) / 2

@@ -29,14 +29,17 @@ MAX_DELAY = timedelta(seconds=10)
 A backward clock jump larger than this also causes all runs to be rescheduled.
 """
 SOON = timedelta(seconds=6)
-"""How long before a scheduled run the ``soon`` callback is called."""
+"""The advance notice that ``Callbacks.soon`` gets of each scheduled run."""
 PAUSE = timedelta(seconds=0.3)
-"""The minimum delay before the ``soon`` callback, so that it does not slow down a run that has just started."""
+"""The minimum delay between scheduling a monkey's next run and calling ``Callbacks.soon`` for it.
+
+The next run is scheduled just as the current one starts, and the callback should not slow down the current run.
+"""
 EARLY = timedelta(milliseconds=50)  # how early a job may start and still count as due
 HEARTBEAT_INTERVAL = 1.0  # seconds
 
 FireTimes = Callable[[datetime], Iterator[datetime]]
-"""A function that yields the fire times after a given time."""
+"""A function that takes a time and yields a monkey's scheduled run times after it."""
 
 
 class Callbacks(Value):

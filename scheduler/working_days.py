@@ -1,4 +1,4 @@
-"""Working days, the minimum gap between two faults, and rates such as one fault in three days."""
+"""Calendar arithmetic for fault limits: working days, cooldowns, and rates such as one fault every three days."""
 
 from __future__ import annotations
 
@@ -152,10 +152,11 @@ class WorkingWeek(Value):
             return day.weekday() in self.weekdays
 
     def end_of_gap(self, start: datetime, gap: Gap) -> datetime | None:
-        """Return the end of a gap between faults that began at ``start``, or None if no later working day is found.
+        """Return when the next fault is allowed, given a fault at ``start`` and a minimum ``gap`` between faults.
 
-        A gap in working days that begins on a day off is counted from the start of the next working day. If the end
-        falls on an ambiguous local time, the later occurrence is used.
+        If the gap is in working days and ``start`` is on a day off, counting begins at the start of the next working
+        day. If a clock change repeats the resulting local time, the later occurrence is used. Return None if no later
+        working day is found.
         """
         if isinstance(gap, timedelta):
             return start + gap
@@ -172,7 +173,10 @@ class WorkingWeek(Value):
         return to_latest(day, clock, self.zone) if day else None
 
     def look_back(self, now: datetime, gap: Gap) -> datetime:
-        """Return a cutoff time such that every gap between faults that began before the cutoff has ended by ``now``."""
+        """Return how far back to search for faults whose cooldown, ``gap``, may still be running at ``now``.
+
+        Faults that started before the returned time can be ignored.
+        """
         if isinstance(gap, timedelta):
             return now - gap
         if isinstance(gap, WholeDays) and not gap.working:

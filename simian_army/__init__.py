@@ -1,4 +1,7 @@
-"""The public interface for plug-ins: data types, protocols, errors and the ``copies`` helper for Deployment faults."""
+"""The public API for plug-in authors: data types, protocols, errors and helpers.
+
+The ``copies`` helper removes the fault annotations that Kubernetes copies from a Deployment to its ReplicaSets.
+"""
 
 from typing import TYPE_CHECKING, Any
 

@@ -1,4 +1,4 @@
-"""Find the changes that kustomizations make. Patch files are partial objects that only kustomize can apply."""
+"""Detect patches and other changes in kustomization files, which cannot be checked without running kustomize."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ NAMED = 4
 class Changes(Value):
     """The changes that kustomize would apply, which cannot be checked without rendering the manifests.
 
-    ``patches`` holds the paths of the patch files to skip. ``sentence`` tells the user how to check the changes.
+    ``patches`` holds the paths of the patch files to skip. ``sentence`` is a message that gives the user the command to
+    render and check the manifests.
     """
 
     patches: frozenset[str] = frozenset()
@@ -34,7 +35,7 @@ class Changes(Value):
 
 
 def find_changes(files: Sequence[str]) -> Changes:
-    """Return the changes made by the kustomizations among these files."""
+    """Find the kustomization files in ``files``, and return a summary of the patches and other changes in them."""
     patches: set[str] = set()
     changing: list[str] = []
     for file in (Path(file) for file in files if Path(file).name in NAMES):
@@ -59,7 +60,10 @@ def _read(file: Path) -> dict[str, Any]:
 
 
 def _changes(content: dict[str, Any]) -> Iterator[str]:
-    """Yield the file path of each change that a kustomization lists, or an empty string for an inline change."""
+    """Yield one file path for each patch or other change in a kustomization.
+
+    A change that is written inline has no file, so its path is an empty string.
+    """
     for field in FIELDS:
         entries = content.get(field)
         for entry in entries if isinstance(entries, list) else ():

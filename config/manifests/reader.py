@@ -27,14 +27,14 @@ TEMPLATE_HINT = (
 )
 PATCH_HINT = "if this file is a patch, check the rendered output: `kubectl kustomize FOLDER | simian conform -f -`"
 PARTS_OF_WORKLOADS = ("spec", "spec.selector", "spec.template")
-"""Fields that every workload has and that a patch usually lacks."""
+"""The fields that every complete workload has. If one is missing, the error suggests that the file may be a patch."""
 
 MOST_VALUES = 1_000_000
 """The maximum number of values in a document, with aliases expanded."""
 
 
 class Manifest(Value):
-    """An object in a file, and the line where it begins."""
+    """A Kubernetes object read from a manifest file, with the file name and the line on which the object starts."""
 
     file: str
     line: int

@@ -35,7 +35,7 @@ def check_group_zones(target: Target) -> Problem | None:
 
 
 def check_balancer_zones(target: Target) -> Problem | None:
-    """Report a group with zones that receive no traffic because they are not enabled on its load balancer."""
+    """Report a group that uses a zone in which its load balancer is disabled, so instances there get no traffic."""
     balancer = _texts(target, "balancerZones")
     without = sorted(set(_texts(target, "AvailabilityZones")) - set(balancer))
     if not balancer or not without:
@@ -117,7 +117,7 @@ class ExpectedInstance(Value):
     security_groups: tuple[str, ...] = ()
 
     def check_age(self, target: Target) -> Problem | None:
-        """Report an instance older than `max_age` days, since a replacement might fail to start."""
+        """Report an instance older than `max_age` days, because after so long a replacement might fail to start."""
         age = target.facts.get("ageDays")
         if not self.max_age or not isinstance(age, int) or age <= self.max_age:
             return None
@@ -161,7 +161,7 @@ class ExpectedInstance(Value):
 def _add_security_groups(target: Target, missing: Sequence[str]) -> str:
     """Return the command that adds security groups to an instance's primary network interface.
 
-    The command modifies the interface, because the instance-level command fails on instances with multiple interfaces.
+    Setting the groups on the instance itself would fail if the instance has more than one interface.
     """
     interfaces = target.facts.get("NetworkInterfaces")
     listed = interfaces if isinstance(interfaces, list) else []

@@ -37,7 +37,7 @@ def check_spread(target: Target) -> Problem | None:
 
 
 def check_zonal_shift(target: Target) -> Problem | None:
-    """Report an opted-in group in several zones that does not have zonal shift enabled."""
+    """Report a multi-zone Auto Scaling Group that has opted in to faults but has zonal shift disabled."""
     has_opted_in = any(target.labels.get(key) == "enabled" for key in _OPT_INS)
     if not has_opted_in or len(_listed(target, "AvailabilityZones")) < 2 or target.facts.get(_ENABLED):
         return None

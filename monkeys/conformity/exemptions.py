@@ -25,7 +25,7 @@ MARK = "simian-army/exempt"
 PREFIX = f"{MARK}."
 ANNOTATIONS = "metadata.annotations"
 TEMPLATE_ANNOTATIONS = "spec.template.metadata.annotations"
-"""The keys in ``Target.facts`` that hold the annotations of a workload and of its pod template."""
+"""The keys in ``Target.facts`` for a workload's own annotations (``ANNOTATIONS``) and its pod template's."""
 
 EXEMPTION = "exemption"
 """The rule name used for findings about invalid exemptions."""
@@ -35,11 +35,14 @@ KEYS = ("rule", "targets", "reason", "until")
 
 _UNTIL = re.compile(r"\buntil[\s:]+(\d{4}[0-9-]*)", re.IGNORECASE)
 _SEPARATORS = f"{whitespace},;:."
-"""The characters allowed between the reason and the date, in addition to parentheses."""
+"""The characters that may separate an exemption's reason from its expiry date. Parentheses are accepted as well."""
 
 
 class Exemption(Value):
-    """An exemption from ``rule`` for targets whose ``scope/name`` matches ``targets``, valid through ``until``."""
+    """Exempts some targets from a conformity rule, up to and including the date ``until``.
+
+    ``targets`` holds patterns that are matched against ``scope/name``, such as ``shop/batch-*``.
+    """
 
     rule: str
     reason: str

@@ -31,9 +31,10 @@ class Function(NamedTuple):
 
 
 QUANTITY = "MAP"
-"""The CEL type of a quantity. It is a map because custom functions can only return JSON values.
+"""The CEL type that represents a Kubernetes quantity, such as ``500m`` or ``1Gi``.
 
-The map holds a normalized string, so equal quantities compare equal.
+Custom functions can return only JSON values, so a quantity is a map that holds the amount as a string. The string is
+normalized, so that equal amounts compare equal.
 """
 
 

@@ -129,7 +129,11 @@ def _explain(key: str, expression: str, mistakes: Sequence[tuple[int, int, str]]
 
 
 def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
-    """Return the problem and a suggested fix if a known function or function family is called incorrectly."""
+    """Diagnose a bad function call at offset ``start`` of a CEL expression. Return (problem, suggestion), or None.
+
+    This recognizes a known function that is called incorrectly, and an unknown function in a namespace such as
+    ``math``.
+    """
     if called := _IN_FAMILY.match(text, start):
         family = sorted({known for known in NAMES if known.startswith(f"{called[1]}.")})
         if called[0] in family:

@@ -16,14 +16,17 @@ from simian_army.monkeys.conformity.rule import ALL_WORKLOADS, Problem, Rule
 DEFAULT_DAYS = 30
 
 LATEST, BEFORE = 3, 4
-"""Each of the ``LATEST`` most recent recoveries is compared with the median of at least ``BEFORE`` earlier ones."""
+"""The sample sizes for detecting that a workload recovers more slowly than it used to.
+
+The last three recovery times are compared with the median of the earlier ones, of which there must be at least four.
+"""
 
 SLOWER, SECONDS = 1.5, 5.0
-"""A recovery counts as slower if it takes at least ``SLOWER`` times as long and at least ``SECONDS`` longer."""
+"""A recovery counts as slow if it takes at least 1.5 times the earlier median, and at least 5 seconds more."""
 
 
 def check_last_fault(target: Target) -> Problem | None:
-    """Report a workload's latest failed fault, unless a fault of the same kind has passed since."""
+    """Report a workload that failed a fault test and has not passed a test of the same kind since."""
     history = history_of(target.facts)
     clean: set[str] = set()
     for fault in history.faults if history else ():

@@ -17,7 +17,7 @@ POD_RESOURCES = "spec.template.spec.resources"
 PROBE_KINDS = ("httpGet", "tcpSocket", "grpc", "exec")
 REQUIRED = frozenset({"cpu", "memory"})
 PLACEHOLDERS = {"cpu": "CPU", "memory": "MEMORY"}
-"""Placeholders for the resource requests in the suggested command. The workload's owner fills in the values."""
+"""The placeholders in the suggested command that sets resource requests. The user replaces them with real amounts."""
 
 
 def check_replicas(target: Target) -> Problem | None:
@@ -40,7 +40,7 @@ def check_replicas(target: Target) -> Problem | None:
 
 
 def check_readiness(target: Target) -> Problem | None:
-    """Report containers without a readiness probe (as info if no Service sends them requests).
+    """Report containers without a readiness probe (the severity is `info` if no Service selects the pods).
 
     Init containers, including sidecars, are not checked.
     """
@@ -188,7 +188,7 @@ def _containers(facts: Json) -> list[Mapping[str, Any]]:
 
 
 def _parts(target: Target, containers: Sequence[Mapping[str, Any]], field: str) -> tuple[str, ...]:
-    """Return the path of ``field`` in each of these containers."""
+    """Return the manifest path of ``field`` in each container, such as ``spec.template.spec.containers[0].image``."""
     numbers = [number for number, each in enumerate(target.facts[CONTAINERS]) if each in containers]
     return tuple(f"{CONTAINERS}[{number}].{field}" for number in numbers)
 
@@ -203,7 +203,10 @@ def _restarts_too_soon(container: Mapping[str, Any]) -> bool:
 
 
 def _question(probe: Mapping[str, Any], numbers: Mapping[Any, object]) -> Mapping[str, object]:
-    """Return the probe's handler in a comparable form, resolving named ports through ``numbers``."""
+    """Return a probe's handler, such as its ``httpGet``, so that two probes can be compared.
+
+    A named port is replaced with its number, which is looked up in ``numbers``.
+    """
     found: dict[str, object] = {}
     for kind in PROBE_KINDS:
         asked = probe.get(kind)

@@ -98,11 +98,11 @@ class ConformityMonkey:
 
     @property
     def needs(self) -> Needs:
-        """The target kinds and facts that the Kubernetes rules need."""
+        """The kinds of object that the Kubernetes rules check, and the ``Target.facts`` entries that they read."""
         return self.needs_on("kubernetes")
 
     def needs_on(self, platform: str) -> Needs:
-        """Return the target kinds and facts that this platform's rules need."""
+        """Return the kinds of object that a platform's rules check, and the ``Target.facts`` entries that they read."""
         rules = [rule for rule in self.rules if rule.platform == platform and (self._are_named or not rule.for_kind)]
         kinds = dict.fromkeys(kind for rule in rules for kind in rule.kinds)
         facts = dict.fromkeys(fact for rule in rules for fact in (*rule.facts, *([HISTORY] if rule.survives else [])))
@@ -110,10 +110,10 @@ class ConformityMonkey:
         return Needs(kinds=tuple(kinds), facts=(*facts, *more, TODAY) if kinds else ())
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-        """Return the target kinds that the active optional rules need. A rule is optional if it sets ``for_kind``.
+        """Return the kinds of object that must be listed for the optional rules.
 
-        Such a rule is active if it was selected by name, or if its ``for_kind`` is in ``affected``, which lists the
-        target kinds that the fleet injects faults into.
+        An optional rule is checked only if the user selected it by name, or if its ``for_kind`` is in ``affected``.
+        ``affected`` holds the kinds of target that the fleet injects faults into.
         """
         rules = [rule for rule in self.rules if rule.platform == platform and rule.for_kind]
         used = [rule for rule in rules if self._are_named or rule.for_kind in affected]
@@ -134,9 +134,12 @@ class ConformityMonkey:
     def as_requirement(
         self, selecting: Callable[[Target], Sequence[object]]
     ) -> Callable[[Sequence[Target]], list[Finding]]:
-        """Return a function that checks targets on behalf of a guard, treating unreadable facts as violations.
+        """Return the function with which the ``conformity`` guard checks targets before a fault.
 
-        ``selecting`` returns the configured monkeys that select a target. Those monkeys' exemptions apply too.
+        The rules become fail-closed: if the data for a rule cannot be read, the target violates the rule.
+
+        ``selecting`` returns the configured monkeys that select a given target, so that the exemptions configured for
+        those monkeys can be applied too.
         """
         self.rules = tuple(map(strict, self.rules))
         required = {rule.name for rule in self.rules}
@@ -201,7 +204,10 @@ def _is_disabled(rule: str, target: Target) -> bool:
 
 
 def _levels(target: Target) -> Iterator[Mapping[str, str]]:
-    """Yield the readable labels of the pod template, the workload and each level above it, nearest first."""
+    """Yield the labels of the pod template, then of the workload, then of its owners and namespace.
+
+    An object whose labels could not be read is skipped.
+    """
     template = target.facts.get(POD_LABELS)
     if isinstance(template, Mapping):
         yield template

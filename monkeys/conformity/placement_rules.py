@@ -27,12 +27,12 @@ def check_one_zone(target: Target) -> Problem | None:
 
 
 def check_node_loss(target: Target) -> Problem | None:
-    """Report a workload that would have too few pods for the quorum guard after losing one node."""
+    """Report a workload that would drop below its required number of ready pods if one node failed."""
     return _check_loss(target, NODE)
 
 
 def check_zone_loss(target: Target) -> Problem | None:
-    """Report a workload that would have too few pods for the quorum guard after losing one zone."""
+    """Report a workload that would drop below its required number of ready pods if one zone failed."""
     return _check_loss(target, ZONE)
 
 
@@ -81,11 +81,11 @@ def _check_one(target: Target, place: str) -> Problem | None:
 
 
 def _check_loss(target: Target, place: str) -> Problem | None:
-    """Report a workload that would fail the quorum guard's check after losing the node or zone with the most pods.
+    """Report a workload that would have too few ready pods after losing the node or zone that runs the most of them.
 
-    Disruption budgets and autoscalers are considered only if the pods could be spread more evenly. Otherwise they
-    would cause false positives: a budget may only be meant to pace evictions, and an autoscaler at its minimum never
-    has spare pods.
+    The minimum is ``safety.quorum.keep``. If the pods are spread unevenly, the limits of disruption budgets and
+    autoscalers apply too. For evenly spread pods, those limits would cause false positives: a budget may only be meant
+    to pace evictions, and an autoscaler at its minimum never has spare pods.
     """
     spread, limits = _spread(target.facts, place), limits_of(target.facts)
     if spread is None or limits is None:

@@ -26,8 +26,8 @@ UNMEASURED = (
 def report_proof(rule: Rule, target: Target) -> Finding | None:
     """Report whether a compliant target has actually survived the kind of failure that ``rule`` protects against.
 
-    Return None if the rule does not set ``survives``, the fault would take down every pod, the target has not opted in
-    to faults, or the rule's facts are unknown.
+    Return None if this cannot be tested: the rule names no failure in ``survives``, that failure would take down every
+    pod, the target has not opted in to faults, or the data that the rule needs is missing.
     """
     history = history_of(target.facts)
     is_known = all(target.facts.get(fact) is not None for fact in rule.facts if fact not in HELPFUL)
@@ -53,9 +53,10 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
 
 
 def command_for(target: Target, history: History, *kinds: str) -> str:
-    """Return the command that injects one of these fault kinds, falling back to `simian suggest`.
+    """Return a command that the user can run to inject one of the given fault kinds into the target.
 
-    The fallback is empty for a DaemonSet, which `simian suggest` does not support.
+    If ``history`` has no such command, return a `simian suggest` command instead. `simian suggest` does not support
+    DaemonSets, so for those the fallback is an empty string.
     """
     suggest = simian("suggest {}", f"{target.scope}/{target.name}") if target.kind in WORKLOADS else ""
     return next((history.commands[kind] for kind in kinds if kind in history.commands), suggest)

@@ -14,7 +14,7 @@ ROLLOUT = (REPLICAS, AT_ONCE)
 """The facts that ``change_pods`` reads."""
 
 SCALING = (REPLICAS, AUTOSCALERS)
-"""The facts that ``least_pods`` and ``more_pods`` read."""
+"""The ``Target.facts`` keys that a rule must request in order to call ``least_pods`` or ``more_pods``."""
 
 
 def patch(target: Target, change: Json, kind: str = "", name: str = "") -> str:
@@ -26,10 +26,13 @@ def patch(target: Target, change: Json, kind: str = "", name: str = "") -> str:
 
 
 def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...] = ()) -> Problem:
-    """Return a ``Problem`` for the fields in ``parts``, with a command that merges ``change`` into the pod template.
+    """Return a ``Problem`` whose fix is a `kubectl patch` command that merges ``change`` into the pod template.
 
-    List entries are appended, or merged by name. The change triggers a rollout. No command is offered if the rollout
-    would replace the only pod, or all pods at once, because that causes downtime and may lose data.
+    ``parts`` lists the paths of the offending fields. The patch is a strategic merge, so list entries are appended or
+    merged by name.
+
+    Applying the patch triggers a rollout. The command is omitted if that rollout would replace the only pod, or all
+    pods at once, because that causes downtime and may lose data.
     """
     pods, at_once = replicas_of(target), target.facts.get(AT_ONCE)
     if target.kind != "daemonset" and pods and pods in (1, at_once):

@@ -1,4 +1,4 @@
-"""The ``Rule`` and ``Problem`` types of the conformity monkey, and the target facts that several rules read."""
+"""The conformity monkey's ``Rule`` and ``Problem`` types, and the ``Target.facts`` keys shared by several rules."""
 
 from __future__ import annotations
 
@@ -41,12 +41,12 @@ class Problem(Value):
 
 
 class Rule(Value):
-    """A conformity rule. ``check`` returns a target's problem, or None if the target complies or facts are missing.
+    """A conformity rule. ``check`` returns a target's problem, or None if the target complies or data is missing.
 
     - ``severity``: ``info``, ``warning`` or ``error``.
     - ``reason``: one sentence that explains why the rule matters; shown in reports.
     - ``kinds``, ``platform``: the targets that the rule applies to.
-    - ``facts``: the facts that the rule reads from each target.
+    - ``facts``: the keys that the rule reads from ``Target.facts``.
     - ``unless``: rules whose remedy also fixes this problem. If one of them is reported, this rule is not.
     - ``survives``: the loss (``pod``, ``node`` or ``zone``) that a compliant workload should survive. For workloads
       that opted in to faults, a finding reports whether a fault has proved this (see proofs.py).
@@ -73,7 +73,10 @@ def replicas_of(target: Target) -> int | None:
 
 
 def strict(rule: Rule) -> Rule:
-    """Return a fail-closed copy of the rule for use by a guard: an unreadable fact counts as a violation."""
+    """Return a fail-closed copy of the rule, for use by a guard.
+
+    The copy reports a violation if the data that the rule needs could not be read.
+    """
 
     def check(target: Target) -> Problem | None:
         unknown = [source for fact, source in SOURCES.items() if fact in rule.facts and target.facts.get(fact) is None]

@@ -29,7 +29,7 @@ def with_exemptions(finding: Finding, configured: Iterable[Json], today: date) -
 def exempt_weaknesses(
     workload: Target, annotations: Json, configured: Iterable[Json], today: date
 ) -> Mapping[str, str]:
-    """Return the text of the exemption for each weakness that the workload is exempt from."""
+    """Return the resilience test weaknesses that the workload is exempt from, as ``{name: exemption message}``."""
     target = replace(workload, facts={ANNOTATIONS: annotations})
     findings = (
         with_exemptions(Finding(RESILIENCE, target, name, "error", ""), configured, today) for name in WEAKNESSES

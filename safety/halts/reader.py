@@ -53,7 +53,10 @@ class HaltReader(Struct):
         self._states = [SourceState(source) for source in self.sources]
 
     def read_now(self, platform: str = "", scopes: Collection[str] = ()) -> HaltState:
-        """Read the fleet-wide sources and the given scopes (namespaces) of ``platform``, and wait for the results."""
+        """Read the current halt state, blocking until the sources respond or time out.
+
+        The result covers fleet-wide halts, and halts on the given ``scopes`` (namespaces) of ``platform``.
+        """
         reads = [
             (self._begin(state, wanted), wanted)
             for state in self._states
@@ -92,7 +95,7 @@ class HaltReader(Struct):
             self._begin(state, scopes, watched=True)
 
     def new_events(self) -> Sequence[AuditEvent]:
-        """Return an event for each halt that was set or lifted outside the ledger since the last call."""
+        """Return an audit event for each halt that was set or lifted by file or annotation since the last call."""
         if self.recorder is None:
             return ()
         self.recorder.remember()
@@ -159,9 +162,10 @@ class HaltReader(Struct):
 
 
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
-    """Return the scopes (namespaces, or the whole fleet) whose halts should be read from a source.
+    """Return the scopes to read from one halt source, when a caller asks about ``scopes`` on ``platform``.
 
-    Return ``FLEET`` for a fleet-wide source, ``scopes`` for a source on ``platform``, and an empty set for any other.
+    A fleet-wide source is always read, with the scopes ``FLEET``. A per-namespace source is read only if it belongs to
+    ``platform``; otherwise the result is empty.
     """
     if not state.source.platform:
         return FLEET
@@ -180,10 +184,12 @@ def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:
 
 
 class TimeLeft(Struct):
-    """A callable that returns the seconds left for completing a change that needs several API requests.
+    """A callable that returns how many more seconds this process may keep making changes.
 
-    This is the time left on the leader lease, or zero during a halt, a shutdown or a blackout. ``halts`` is assigned
-    after construction, because the platforms need this object and are created before the halt reader.
+    Platforms call it during changes that take several API requests. The result is the time left on the leader lease, or
+    zero during a halt, a shutdown or a blackout.
+
+    ``halts`` is assigned after construction, because the platforms are created before the halt reader.
     """
 
     lease_left: Callable[[], float]

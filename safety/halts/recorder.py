@@ -21,12 +21,12 @@ Details: TypeAlias = tuple[str, str, str]
 
 
 class HaltRecorder(Struct):
-    """Creates HALTED and RESUMED events that record a halt's source, author and reason.
+    """Creates HALTED and RESUMED ledger events for halts that are set with a file or an annotation.
 
-    These events are an audit trail of halts that are set outside the ledger; they do not halt anything themselves. The
-    ``name`` field in their data distinguishes them from the HALTED events that do halt the fleet.
+    The events record the halt's source, author and reason. They are only an audit trail, and halt nothing themselves.
+    Unlike the HALTED events that do halt the fleet, they have a ``name`` field in their data.
 
-    The event key includes the source and the time, so a halt is recorded once even if several processes see it.
+    Each event's key includes the source and the time, so a halt is recorded once even if several processes see it.
     """
 
     ledger: Ledger
@@ -55,7 +55,7 @@ class HaltRecorder(Struct):
         self._loaded = True
 
     def scopes(self, source: str) -> list[str]:
-        """Return the scopes that the ledger records as currently halted by this source."""
+        """Return the scopes (such as namespaces) in which ``source`` has an active halt, according to the ledger."""
         return [scope for name, scope in self._recorded if name == source]
 
     def of(self, states: Iterable[SourceState]) -> Sequence[AuditEvent]:

@@ -1,4 +1,7 @@
-"""The ``HaltSource`` protocol, the ledger source, and a placeholder for an unusable halt source."""
+"""The ``HaltSource`` protocol, which represents a place where a halt can be set, and two implementations.
+
+``LedgerSource`` reads halts from the ledger. ``BrokenSource`` stands in for a source that cannot be used.
+"""
 
 from __future__ import annotations
 

@@ -56,7 +56,10 @@ class NodeProbe(Value):
 
 
 class WorkloadProbe(Value):
-    """Expects at least ``ready`` pods to be ready. ``read`` returns a workload's health by namespace and name."""
+    """Checks that a workload has enough ready pods. ``ready`` is the minimum, as a count or a percentage.
+
+    ``read`` takes a workload's namespace and name, and returns its health.
+    """
 
     read: Callable[[str, str], Health]
     workload: str

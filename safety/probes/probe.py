@@ -11,10 +11,12 @@ from simian_army.platforms.promql import Query, values
 
 
 class ProbeResult(Value):
-    """The result of a probe. ``words`` describes what was checked, the value and the limit.
+    """The result of a probe.
 
-    ``doubt`` means that the state is unknown, in which case ``fine`` is False. ``value`` is the number that was
-    compared with the limit.
+    - ``fine``: True if the probe passed.
+    - ``words``: a message that states what was checked, the value and the limit.
+    - ``doubt``: True if the check was inconclusive, in which case ``fine`` is False.
+    - ``value``: the number that was compared with the limit.
     """
 
     fine: bool
@@ -62,7 +64,10 @@ class ProbeRequest(Value):
 
 
 def filled(where: str, queries: tuple[Query, ...], target: Target) -> tuple[str, ...] | ProbeResult:
-    """Substitute the target's values into the queries. Return an unknown result if a value is missing or unusable."""
+    """Return the queries with their placeholders filled in from the target.
+
+    If the target has no usable value for a placeholder, return an inconclusive ``ProbeResult`` instead.
+    """
     known = values(target)
     missing = sorted({name for query in queries for name in query.names} - set(known))
     if missing:
@@ -118,7 +123,10 @@ class Prober(Protocol):
         ...
 
     def latest(self, requests: Sequence[ProbeRequest]) -> Sequence[ProbeResult]:
-        """Return the latest probe results and refresh them in the background. Wait only if no result is usable."""
+        """Return the cached result of each request, and refresh the cache in the background.
+
+        The call blocks only if a request has no recent result.
+        """
         ...
 
     def close(self) -> None:

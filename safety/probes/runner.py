@@ -54,9 +54,10 @@ class PendingProbe(Struct):
 
 
 class ProbeRunner(Struct):
-    """A thread-safe ``Prober``. ``spawn`` starts its worker threads, and at most ``THREADS`` run concurrently.
+    """Runs probe checks in up to ``THREADS`` worker threads, and caches the results. Thread-safe.
 
-    Callers do not wait again for a check that has already timed out; they get an unknown result.
+    ``spawn`` starts a worker thread. If a check is still running after its timeout, later callers immediately get an
+    inconclusive result instead of waiting for it.
     """
 
     clock: Clock

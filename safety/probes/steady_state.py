@@ -19,9 +19,11 @@ ANY_TARGET = Target("", "", "", "", "", "", None, {})
 class SteadyStateProbe(Value):
     """One of the probes that define a steady state (a service's normal behaviour).
 
-    ``tolerated``, ``grace`` and ``delay`` are described in simian_army/results/measurements.py. ``rate`` is the peak
-    request rate of an HTTP probe, and ``name`` identifies the probe in results. The default name is derived from the
-    probe's address.
+    - ``tolerated``: if true, failures are recorded, but neither end the fault nor affect the result.
+    - ``grace``: if set, the probe may fail during a fault, but must pass within this many seconds afterwards.
+    - ``delay``: the maximum age of the probe's values, in seconds.
+    - ``rate``: the peak request rate of an HTTP probe.
+    - ``name``: the probe's name in results. The default is derived from the probe's address.
     """
 
     configured: ConfiguredProbe
@@ -56,7 +58,10 @@ class SteadyState(Value):
         ]
 
     def split(self) -> tuple[SteadyState, list[RequestSource]]:
-        """Return this steady state without its HTTP probes, and a ``RequestSource`` for each of those probes."""
+        """Split off the HTTP probes, so that their requests can be sent at their own rate.
+
+        Return a steady state with the remaining probes, and one ``RequestSource`` for each HTTP probe.
+        """
         sources = list[RequestSource]()
         for name, (probe, check) in self._checks(()).items():
             if isinstance(page := probe.configured.probe, WebPageProbe) and isinstance(check, ProbeRequest):
@@ -66,7 +71,7 @@ class SteadyState(Value):
         return replace(self, probes=others), sources
 
     def _checks(self, targets: Sequence[Target]) -> dict[str, tuple[SteadyStateProbe, ProbeRequest | ProbeResult]]:
-        """Return each distinct check with its probe, keyed by the name under which it appears in results."""
+        """Return the checks to run for these targets, without duplicates, as ``{display name: (probe, check)}``."""
         checks: dict[object, tuple[SteadyStateProbe, ProbeRequest | ProbeResult]] = {}
         for probe in self.probes:
             for target in targets or [self.default_target]:

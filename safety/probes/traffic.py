@@ -42,7 +42,7 @@ class ServiceClient(Value):
         return f"Service {self.address.name}"
 
     def source(self, group: str) -> RequestSource:
-        """Wrap this client as a source of requests to the workload ``group``."""
+        """Return a ``RequestSource`` that uses this client. ``group`` names the workload behind the Service."""
         limit = "status 200 to 399" if self.address.path else "a connection"
         template = Answer(self.name, Sample(0.0, None, None), limit, unit="ms")
         unit: Unit = "requests" if self.address.path else "connections"

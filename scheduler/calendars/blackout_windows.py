@@ -121,7 +121,10 @@ class BlackoutWindow(Value):
         return f"{days} ({name})" if name else str(days)
 
     def _start_days(self, day: date, now: time) -> list[date]:
-        """Return the possible start days of a daily window that covers this local time."""
+        """Return the day on which the daily time range covering ``now`` began, as a list that is empty if none does.
+
+        For example, at 01:00 on Tuesday, the range 22:00-06:00 began on Monday.
+        """
         daily = self.daily
         if daily is None:
             return [day]
@@ -135,9 +138,9 @@ class BlackoutWindow(Value):
         return matches and _all_true([partial(days.has, day) for days in self.days])
 
     def _possible_ends(self, moment: datetime, zone: ZoneInfo) -> Iterator[datetime]:
-        """Yield the times after ``moment`` at which one of the window's conditions may stop matching.
+        """Yield the times after ``moment`` at which the blackout might end, such as midnight or the end of an event.
 
-        The window never ends before the earliest of these times.
+        The blackout lasts at least until the earliest of these times.
         """
         if self.weekdays or self.daily or self.dates or self.days or not self.calendars:
             yield next_local_change(moment, zone, (self.daily.start, self.daily.end) if self.daily else ())
@@ -208,12 +211,12 @@ def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: Zone
 
 
 def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
-    """Return whether all conditions are true. One false condition settles the result, even if others are unknown."""
+    """Return whether all conditions are true. A condition's CalendarError is ignored if another condition is false."""
     return not _any_is(conditions, value=False)
 
 
 def _any_true(conditions: Iterable[Callable[[], bool]]) -> bool:
-    """Return whether any condition is true. One true condition settles the result, even if others are unknown."""
+    """Return whether any condition is true. A condition's CalendarError is ignored if another condition is true."""
     return _any_is(conditions, value=True)
 
 

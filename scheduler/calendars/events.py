@@ -21,7 +21,10 @@ from simian_army.core.values import Value
 
 MAX_EVENTS = 5000
 MAX_REPETITIONS = 1_000_000
-"""The maximum total number of event recurrences up to next year. Expanding more would take several seconds."""
+"""The maximum number of times that a calendar's events may recur in total, counted until a year from now.
+
+A calendar with more recurrences is rejected, because expanding them would take several seconds.
+"""
 MAX_OCCURRENCES = 10_000
 """The maximum number of event occurrences in one month. Expanding more would take several seconds."""
 MAX_TEXT = 80
@@ -225,7 +228,10 @@ def _check_end(event: Any) -> None:
 
 
 def _check_rule(rule: Any, start: date) -> None:
-    """Reject a recurrence rule that matches no date, because the search for a match might never end."""
+    """Reject a recurrence rule that is malformed or can never match, such as one for every 30 February.
+
+    The search for such a rule's next occurrence might never end.
+    """
     if "FREQ" not in rule:
         raise ValueError("an event's recurrence rule (RRULE) has no FREQ")
     if min(rule.get("INTERVAL", [1])) < 1:
@@ -280,9 +286,10 @@ def _count_steps(rule: Any, start: date, now: datetime) -> int:
 
 
 def _separate_copied_events(events: Iterable[Any]) -> None:
-    """Give a new UID to each event that was copied by hand, since the iCalendar library drops duplicate UIDs.
+    """Give a new UID to each event that duplicates another's UID, as happens when a user copies and pastes an event.
 
-    Newer revisions of an event and rescheduled occurrences of a series keep their shared UID.
+    The iCalendar library would otherwise drop the duplicates. Revisions of an event and rescheduled occurrences of a
+    series are meant to share a UID, so they are left unchanged.
     """
     seen: set[tuple[str, int]] = set()
     for number, event in enumerate(events):

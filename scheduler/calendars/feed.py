@@ -89,7 +89,10 @@ class CalendarFeed(Struct, eq=False):
         return f"ical {self.name}"
 
     def ending_early(self, moment: datetime, zone: ZoneInfo) -> str:
-        """Describe the first event that ends a minute before a quarter hour (13:59, say), or return an empty string."""
+        """Describe the first event that ends at a time such as 13:59, or return an empty string if there is none.
+
+        End times are exclusive, so an event that ends a minute before a quarter hour probably leaves an unintended gap.
+        """
         event = self._current_events().ending_early(moment, zone)
         return f"{event.name or 'an event'} ends at {event.end.astimezone(zone):%H:%M on %a %Y-%m-%d}" if event else ""
 

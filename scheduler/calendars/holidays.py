@@ -1,4 +1,4 @@
-"""Sets of local days: dates that recur every year, and a country's public holidays."""
+"""Public holidays and dates that recur every year, represented as sets of calendar days."""
 
 from __future__ import annotations
 

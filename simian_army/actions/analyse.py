@@ -37,12 +37,15 @@ def record_analysis(context: Context, run: Run, causes: Sequence[CauseRow], note
 
 
 def blocking_faults(context: Context) -> list[Attempt]:
-    """Return the faults whose workloads are blocked from further faults until their failed run is analysed."""
+    """Return the faults of failed runs that await analysis. Until then, the affected workloads get no new faults."""
     return [attempt for attempt in context.ledger.attempts(context.clock.now()) if attempt.stopped]
 
 
 def _notifying(context: Context, note: Callable[[str], None]) -> AbstractContextManager[None]:
-    """Return a context manager that sends an analysis's notifications, unless a running agent will send them."""
+    """Return a context manager that sends the notifications about a newly recorded analysis.
+
+    If an agent is running, the context manager does nothing, because the agent sends them.
+    """
     if not any(Phase.ANALYSED in notice.on for notice in context.loaded.settings.notices):
         return nullcontext()
     try:

@@ -68,10 +68,10 @@ def agent_with_other_ledger(context: Context) -> str:
 
 
 def revert_doubt(context: Context) -> str:
-    """Explain why a revert from this machine may miss the faults of an agent that has its own ledger.
+    """Return a warning if a revert from this machine may miss an in-cluster agent's faults, or else an empty string.
 
-    Return an empty string if there is no such risk. Without the agent's ledger, the only complete list of active faults
-    is in the watchdog's records, which are signed with the fleet key.
+    If the agent uses a different ledger, this machine can list all of the agent's active faults only from the
+    watchdog's records. That requires access to the records, and the key that the agent signed them with.
     """
     try:
         if not (agent := agent_with_other_ledger(context)):

@@ -39,7 +39,10 @@ class Halted(Value):
 
 
 def halt_fleet(loaded: LoadedConfig, reason: str, acting: str = "", *, look_for_agent: bool = True) -> Halted:
-    """Record a halt in the ledger, falling back to the halt file. ``acting`` defaults to the current user.
+    """Halt the fleet by writing to the ledger or, if that fails, to the halt file.
+
+    ``acting`` is recorded as the halt's author, and defaults to the current user. With ``look_for_agent``, the result
+    includes a warning if an agent may not see the halt.
 
     Raises:
         LedgerError: neither the ledger nor the halt file can be written.
@@ -106,7 +109,7 @@ def _fleet_halts(answer: SourceAnswer) -> list[Halt]:
 
 
 def _lift(answers: Sequence[SourceAnswer], reason: str, now: datetime) -> tuple[list[str], list[str]]:
-    """Lift every fleet-wide halt. Return the sources whose halt was lifted, and the errors from the other sources."""
+    """Lift every fleet-wide halt. Return the names of the sources that were cleared, and a message for each failure."""
     lifted: list[str] = []
     failed: list[str] = []
     for answer in answers:

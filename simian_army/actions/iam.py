@@ -53,7 +53,11 @@ def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Ma
 def _with_schedules(
     section: sections.Aws, reach: Reach, actions: set[str]
 ) -> tuple[list[Statement], dict[str, list[Statement]]]:
-    """Return the IAM statements that allow ``actions``, and the statements for any EventBridge Scheduler role."""
+    """Return the agent's IAM statements for ``actions``, and the statements for the EventBridge Scheduler role.
+
+    The Scheduler restarts a stopped instance if the agent fails to. The second result is empty if that role is not
+    used.
+    """
     if not section.scheduler_role or _PASS_ROLE not in actions:
         return reach.statements({action for action in actions if not action.startswith(SCHEDULING)}), {}
     only_to = {"StringEquals": {"iam:PassedToService": "scheduler.amazonaws.com"}}

@@ -42,10 +42,10 @@ class RbacRequest(Value):
 
 
 def manifests(loaded: LoadedConfig, request: RbacRequest, accounts: Sequence[Account]) -> list[dict[str, Any]]:
-    """Return each service account with the minimal roles and bindings that the configuration needs.
+    """Return the manifests of the service accounts, and of the minimal roles and bindings that they need.
 
-    If the fleet uses GameDay objects, the result also includes the CustomResourceDefinition and unbound roles for
-    teams.
+    If the fleet uses GameDay objects, the result also includes the CustomResourceDefinition, and ClusterRoles that an
+    administrator can bind to teams.
 
     Raises:
         UsageError: no cluster is configured.

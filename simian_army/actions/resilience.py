@@ -46,8 +46,8 @@ class WorkloadTest(Struct):
         """Run the tests to completion, and return the run's events.
 
         Raises:
-            UsageError: the workload is unknown, or the agent has a different configuration or does not respond.
-            Refused: another command holds the leader lease.
+            UsageError: the workload is unknown, or the agent is unresponsive or does not share our configuration.
+            Refused: another `simian` command holds the leader lease.
             AgentGone: the agent stopped during the tests.
         """
         dry_run = self.dry_run or self.context.loaded.settings.dry_run

@@ -32,11 +32,11 @@ if TYPE_CHECKING:
 class Reverted(Value):
     """The result of a revert.
 
-    ``held`` counts the faults that are still active, and ``ended`` has the last event of each fault that has ended.
-
-    ``doubts`` gives reasons why other faults may still be active, such as a read failure or a refusal by the agent.
-    ``others`` are faults of other runs that were also reverted, because no process was managing them. ``elsewhere`` has
-    one message for each active fault in another cluster, account or server.
+    - ``held``: the number of faults that are still active.
+    - ``ended``: the last event of each fault that has ended.
+    - ``doubts``: reasons why some faults may have been missed, such as a read failure or a refusal by the agent.
+    - ``others``: faults from other runs that were reverted too, because no process was managing them.
+    - ``elsewhere``: a message for each fault that is active in another cluster, account or server.
     """
 
     held: int
@@ -79,7 +79,10 @@ def nothing_held(run: str) -> NothingHeld:
 
 
 def _revert_here(context: Context, run: str, why: str) -> Reverted:
-    """Revert the run's faults in this process, even those known only from a target's mark or a watchdog record."""
+    """Revert the run's faults in this process, without an agent.
+
+    Faults missing from the ledger are reverted too, if a watchdog record or a target's annotation or tag reveals them.
+    """
     start, open_before = context.ledger.last_seq(), _open_faults(context, run)
     with build_app(context) as app:
         holder = app.fault_holder
@@ -146,7 +149,10 @@ def _open_faults(context: Context, run: str) -> set[tuple[str, str]]:
 
 
 def _still_held(context: Context, run: str, request: AuditEvent) -> int:
-    """Count the active faults: those in the ledger, plus those known only from target marks and watchdog records."""
+    """Count the run's faults that are still active after the agent was asked to revert them.
+
+    This includes faults that are missing from the ledger, but that the agent listed in its response to ``request``.
+    """
     later = list(context.ledger.query(after=request.seq))
     answer = next((event for event in later if EventData.of(event).request == request.seq), None)
     named = RevertResponseData.of(answer).held if answer else ()
@@ -163,10 +169,10 @@ def _has_events(context: Context, run: str, start: int) -> bool:
 
 
 class LeftWithoutLedger(Value):
-    """The result of a revert without the ledger.
+    """The problems that remain after reverting faults while the ledger was unavailable.
 
     - ``left``: the faults that were not reverted.
-    - ``doubts``: read failures, and old fault marks that an operator needs to review.
+    - ``doubts``: read failures, and old fault annotations or tags that an operator needs to review.
     - ``unwritten``: the errors that occurred while recording the reverts.
     """
 

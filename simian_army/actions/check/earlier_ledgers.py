@@ -30,7 +30,7 @@ class ForgottenLedger(Value):
     """An earlier ledger whose events are missing from the current one.
 
     - ``place``: its URL, or the path of its ``.head`` file if the database itself cannot be found.
-    - ``in_force``: the parts of its state that still apply, such as ``2 active faults``.
+    - ``in_force``: descriptions of anything in it that is still in effect, such as ``2 active faults``.
     - ``present_has_events``: the current ledger has events of its own, so the earlier one cannot be copied into it.
     """
 
@@ -58,9 +58,11 @@ class ForgottenLedger(Value):
 
 
 def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
-    """Yield this configuration's earlier ledgers whose state still matters and is missing from the current one.
+    """Yield the ledgers that this fleet used before and that were not copied to the current ledger.
 
-    Earlier ledgers can only be discovered through files next to the configuration or the ledger.
+    If the current ledger already has events, an earlier one is reported only if something in it is still in effect,
+    such as a halt or an active fault. Only the directories of the configuration file and the current ledger are
+    searched.
 
     Raises:
         LedgerError: the current ledger cannot be read.
@@ -117,7 +119,10 @@ def _is_of_another_fleet(loaded: LoadedConfig, ledger: Path, config: Path) -> bo
 
 
 def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
-    """Describe each part of an earlier ledger's state that still applies. ``file`` locates the ledger's lock file."""
+    """Describe what is still in effect in an earlier ledger: a running agent, active faults, blocked groups, a halt.
+
+    ``file`` is the ledger's path, which is used to find its lock file.
+    """
     lock = beside(file, "lock")
     if not uses_kubernetes_lease(context.loaded) and FileLeaseStore(lock, "", context.clock).is_taken():
         yield "a running agent"
@@ -133,8 +138,8 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 def _is_held(context: Context, intent: AuditEvent) -> bool:
     """Return whether a fault from an earlier ledger may still be active.
 
-    The current ledger is checked too. An agent may have discovered the fault from the fault mark on its target or from
-    a watchdog record, reverted it, and recorded the revert in the current ledger.
+    The revert may be recorded in the current ledger, so that ledger is checked too. An agent can find and revert a
+    fault without the earlier ledger, using a watchdog record or the annotation or tag on the target.
     """
     if not IntentData.of(intent).is_held or intent.embedded != context.loaded.settings.platforms.embedded:
         return False

@@ -99,9 +99,10 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
 
 
 def _scenes(context: EngineContext, entry: ConfiguredMonkey) -> Iterator[Scene]:
-    """Yield a proposed fault for one member of each of the first ``GROUPS`` groups, as input for the guards.
+    """Yield sample inputs for the guards, each describing a fault that the monkey could propose.
 
-    Read errors are ignored here, because the platform check reports them.
+    One member is sampled from each group, for up to ``GROUPS`` groups. Errors from reading the targets are ignored,
+    because `simian check` reports them when it checks the platform.
     """
     with suppress(SimianError):
         neighbours = Neighbours.of(Candidates(entry.find(), (), Counter()))

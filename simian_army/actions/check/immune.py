@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from simian_army.app.build import App
 
 NAMED = 3
-"""The maximum number of workloads named in one line."""
+"""The maximum number of workloads listed in one line of `simian check` output; the rest are only counted."""
 
 
 def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:

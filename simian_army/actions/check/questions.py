@@ -48,7 +48,11 @@ WITHOUT_SUMMER_TIME = re.compile(r"EST|MST|(?:Etc/)?GMT[+-][1-9]\d?")
 
 
 def setting_questions(loaded: LoadedConfig, blackouts: BlackoutGuard, now: datetime) -> Iterator[Evidence]:
-    """Yield a warning with a line number for each suspicious setting, and report each yearly blackout's start date."""
+    """Yield a warning, with its line number, for each setting that is valid but probably a mistake.
+
+    Also spell out ambiguous start dates of yearly blackouts, such as ``01-06``, so that the user can see if the day and
+    month are swapped.
+    """
     odd_settings = (
         *_about_zones(loaded),
         *_about_blackouts(loaded, blackouts, now),
@@ -67,11 +71,11 @@ def setting_questions(loaded: LoadedConfig, blackouts: BlackoutGuard, now: datet
 def target_questions(
     loaded: LoadedConfig, entries: Sequence[ConfiguredMonkey], context: EngineContext, watched: Sequence[Target] = ()
 ) -> Iterator[Evidence]:
-    """Yield warnings about settings that look wrong given the targets that the monkeys find.
+    """Compare the settings with the targets that actually exist, and yield warnings about likely mistakes.
 
-    A monkey gets a warning if some or all of its runs would inject nothing: it finds no target, a percentage rounds
-    down to zero, or it runs more often than its groups' cooldown allows. An owner in `notices` gets a warning if it
-    owns neither a target nor one of the ``watched`` workloads.
+    Warn if some or all of a monkey's runs would inject nothing, because the monkey finds no target, a percentage rounds
+    down to zero, or the monkey runs more often than the cooldown allows. Also warn if `notices` names an owner that
+    matches no target and no ``watched`` workload.
     """
     number_of = {section.name: number for number, section in enumerate(loaded.settings.monkeys)}
     max_percent = loaded.settings.safety.budget.max_percent
@@ -118,7 +122,7 @@ def _about_share(max_percent: int, pods: int) -> OddSetting:
 
 
 def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target]) -> Iterator[OddSetting]:
-    """Yield a warning if a monkey runs so often that all of its groups are sometimes still in their cooldown."""
+    """Yield a warning if a monkey runs so often that some runs will find every group still in its cooldown."""
     monkey, groups = loaded.settings.monkeys[number], {target.group for target in eligible}
     cooldowns = {
         "safety.budget": loaded.settings.safety.budget.cooldown,
@@ -136,7 +140,7 @@ def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target
 
 
 def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[OddSetting]:
-    """Yield a warning for each owner pattern in ``notices`` that matches no target's owner."""
+    """Yield a warning if a notifier in ``notices`` filters on an owner that none of the ``found`` targets has."""
     owners = {owner for target in found for owner in owners_of(target)}
     for number, section in enumerate(loaded.settings.notices):
         for pattern in section.owners:
@@ -200,7 +204,10 @@ def _ask(loaded: LoadedConfig, key: str, message: str, suggestion: str) -> Evide
 
 
 class _Highest(Random):
-    """A random generator that always returns its maximum, to find how many targets a monkey can select at most."""
+    """A fake random generator that always returns the highest value.
+
+    It is used to find the largest number of targets that a monkey could select.
+    """
 
     def random(self) -> float:
         return 1 - 2**-53  # the largest float below 1, since random() never returns 1
@@ -304,7 +311,10 @@ def _about_holidays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -
 
 
 def _in_parts(day: date, names: Mapping[str, str]) -> str:
-    """Format a regional holiday as ``2027-03-29 Easter Monday (ENG NIR WLS)``, with no name if it varies by region."""
+    """Format a regional holiday, for example ``2027-03-29 Easter Monday (ENG NIR WLS)``.
+
+    The holiday's name is omitted if the regions have different names for it.
+    """
     name = f" {next(iter(names.values()))}" if len(set(names.values())) == 1 else ""
     return f"{day}{name} ({' '.join(names)})"
 

@@ -51,7 +51,7 @@ def limits_on_reach(
 
 
 def _demand(monkey: MonkeyEntry, groups: int, context: EngineContext) -> tuple[int, float]:
-    """Return how many faults the monkey needs per run and per day in order to cover every group."""
+    """Return the budget that the monkey needs to reach all of its groups, as (faults per run, faults per day)."""
     if monkey.each_group is None:
         return groups, groups
     per_day = groups / monkey.each_group.mean.count
