@@ -1,4 +1,4 @@
-"""Find every fault that has lost its owning process, and hand it to the fault holder.
+"""Find active faults that no process is handling, as after a crash, and pass them to ``FaultHolder`` to be ended.
 
 Start here to understand recovery. A scan begins with the faults that are active in the ledger, then adds those known
 only from a watchdog record (`record_scan.py`) or from a mark on the target (`mark_scan.py`).
@@ -37,7 +37,7 @@ These scopes are searched for fault marks even if they have since been removed f
 """
 
 OVERLAP = timedelta(hours=1)
-"""How far each later scan overlaps the previous one, to allow for clock skew between agents."""
+"""Each scan rereads this much of the ledger history that the previous scan covered, in case agents' clocks differ."""
 
 SETTLE_INTERVAL, SETTLE_TIMEOUT = 0.1, 10.0
 """The poll interval and the timeout of ``settle``, in seconds."""
@@ -47,9 +47,10 @@ FaultKey: TypeAlias = tuple[str, str]
 
 
 class Recovery(Struct):
-    """Finds the faults that no process is handling. It runs before the first injection, then every minute.
+    """Finds and takes over faults that no process is handling, for example because the agent crashed.
 
-    A revert requires neither the agent's lease nor approval from the safety guards.
+    Recovery runs before the first injection, and then every minute. It may revert a fault without holding the leader
+    lease and without approval from the safety guards.
     """
 
     context: EngineContext
@@ -76,19 +77,19 @@ class Recovery(Struct):
             return self._scan(seen_twice=False, scan_marks=scan_marks)
 
     def run_once(self) -> int:
-        """Like ``recover``, but for use while the agent is running.
+        """Run the agent's periodic scan for abandoned faults, and return how many were taken over.
 
-        A fault is taken over only if two consecutive scans find no process handling it, because a fault that has just
-        ended may still be active in the ledger.
+        Unlike ``recover``, this takes over a fault only if two consecutive scans find no process handling it. One scan
+        is not enough, because the ledger may still list a fault that has just ended as active.
         """
         with self._lock:
             return self._scan(seen_twice=True)
 
     def settle(self) -> None:
-        """Wait until the ledger records the end of the faults that are about to finish.
+        """Wait briefly for leftover faults to finish, so that they do not block the next injection.
 
-        These are the faults that the last scan ended, and those whose workload has recovered. Without this wait, the
-        previous command's faults would still be active in the ledger, so the guards would deny an immediate injection.
+        This waits for the faults that the last scan decided to end, and for those whose workload has already recovered.
+        Until the ledger records their end, the guards count them as active and would deny a new fault.
         """
         clock = self.context.clock
         ending = self._ending | {held.key for held in self.fault_holder.open() if self._has_recovered(held)}
@@ -147,13 +148,17 @@ class Recovery(Struct):
         return count
 
     def _recovers_elsewhere(self, intent: AuditEvent) -> bool:
-        """Return whether a fault has nothing to revert, and its recovery can be observed only in another cluster."""
+        """Return whether this is a one-time fault, such as an eviction, that may belong to another cluster.
+
+        Such a fault needs no revert, and this process cannot observe whether its workload recovers.
+        """
         return not IntentData.of(intent).is_held and was_injected_elsewhere(self.context.kinds.platforms, intent)
 
     def _fleet_of(self, run: str) -> str:
-        """Return the name of the fleet that started a run.
+        """Return the name of the fleet (the Simian Army installation) that started a run.
 
-        The name is part of the fault's mark. It may differ from this fleet's name, as two fleets can share a ledger.
+        The name is needed to rebuild the mark that the fault left on its target. Two fleets can share a ledger, so the
+        run may not be ours.
         """
         with suppress(LedgerError):
             for fired in self.context.ledger.query(run=run, phase=Phase.FIRED):
@@ -182,10 +187,11 @@ class Recovery(Struct):
         return scopes_by_platform(scopes)
 
     def _take_over(self, event: AuditEvent, now: datetime, end_reason: Reason) -> AuditEvent | None:
-        """Take over a fault, given its INTENDED ledger event, and keep the fault active until its deadline.
+        """Take over an abandoned fault, given the INTENDED event that was written before its injection.
 
-        If ``end_reason`` is set, end the fault immediately instead.
-        Return the event that reports the takeover, or None if only the revert will be reported.
+        The fault stays active until its deadline, or ends immediately if ``end_reason`` is set. Return the event to
+        record: ADOPTED if the fault stays active, or STUCK if this process cannot handle it. Return None if the fault
+        ends now or has nothing to revert.
         """
         context, run = self.context, run_of(event)
         try:

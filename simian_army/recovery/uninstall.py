@@ -30,11 +30,12 @@ class UninstallError(SimianError):
 
 
 class Uninstaller(Value):
-    """Removes one fleet (an installation of Simian Army). The removal can be interrupted at any step and run again.
+    """Removes one fleet (an installation of Simian Army). An interrupted removal can safely be run again.
 
-    Each function in ``leftover_finders`` returns descriptions of extra objects that faults left behind, with advice on
-    what to do with them. ``reports`` are the fleet's policy reports, or None if it writes none. ``has_game_days`` is
-    true if teams may have their own GameDay objects.
+    - ``leftover_finders``: functions that look for objects that faults left behind, such as backups of Secrets. Each
+      returns messages that describe the objects and what to do with them.
+    - ``reports``: the fleet's policy reports, which are deleted too; None if the fleet writes none.
+    - ``has_game_days``: true if teams may have created GameDay objects, which are not deleted.
     """
 
     names: OwnNames
@@ -47,12 +48,14 @@ class Uninstaller(Value):
     has_game_days: bool = False
 
     def uninstall(self, deployments: Sequence[str], reason: str, timeout: float, report: Report) -> None:
-        """Remove the fleet within ``timeout`` seconds. The last of the ``deployments`` is the watchdog's.
+        """Halt the fleet, revert its faults, stop its Deployments and delete its objects, within ``timeout`` seconds.
+
+        List the watchdog last in ``deployments``, because it must keep running until every fault is reverted.
 
         Raises:
             UninstallError: a fault is still active, or something could not be read. The fleet stays halted, and its
-                watchdog keeps running. The agent also keeps running if an operator must decide what to do with an old
-                mark.
+                watchdog keeps running. The agent also keeps running if a target has a long-expired fault mark, because
+                an operator must decide whether to revert that fault.
             PlatformError, RecordsError: the cluster cannot be reached.
         """
         names, end = self.names, self.clock.monotonic() + timeout

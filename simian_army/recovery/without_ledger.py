@@ -1,7 +1,10 @@
-"""Revert faults without the ledger, using their marks and watchdog records, which are verified with the fleet key.
+"""Find and revert faults without using the ledger.
 
-`simian revert` does this when the ledger is unavailable, and `simian leave` always does. This module shares little code
-with the rest of the recovery package, because it must work even when that code fails.
+Faults are found through the watchdog's records and through the marks that faults leave on their targets. Both are
+signed, and are verified with the fleet's key.
+
+`simian leave` always reverts faults this way, and `simian revert` does so if the ledger is unavailable. This module
+shares little code with the rest of the recovery package, because it must work even when that code fails.
 """
 
 from __future__ import annotations
@@ -30,17 +33,20 @@ WORKERS = 8
 RETRY_AFTER = 0.5
 """Seconds between revert attempts."""
 OLD = timedelta(days=1)
-"""If a fault mark expired longer ago than this, the fault is reverted only if the user specifies its run ID.
+"""How long after its deadline a fault's mark counts as old. The user must give the run ID to revert such a fault.
 
-The mark may have been restored from an old copy after the fault was reverted, and only the ledger could rule that out.
+An old mark may belong to a fault that was already reverted, if the target was later restored from a backup. Without the
+ledger, there is no way to know.
 """
 
 
 class FoundFaults(Value):
-    """The result of searching for faults without the ledger. Watchdog record names are keyed by run ID and target ID.
+    """The faults that were found without using the ledger.
 
-    ``doubts`` has messages about read failures and about old marks that need an operator's decision. ``has_old_marks``
-    is true if there are any such marks.
+    - ``orphans``, ``record_names``: the faults and the names of their watchdog records, keyed by run ID and target ID.
+    - ``doubts``: warnings about anything that could not be read, and about long-expired fault marks. An operator must
+      decide whether to revert those faults.
+    - ``has_old_marks``: true if any long-expired marks were found.
     """
 
     orphans: Mapping[tuple[str, str], OrphanedFault]
@@ -57,10 +63,12 @@ class RevertedFault(Value):
 
 
 class LedgerlessRevert(Value):
-    """Finds and reverts faults without the ledger, the lease or the guards. Changes only targets and watchdog records.
+    """Finds and reverts faults without using the ledger, the leader lease or the guards.
 
-    ``cluster_uid`` is the uid of the configured cluster. It is empty if no cluster is configured, or if the kubeconfig
-    context cannot point to a different cluster.
+    It modifies only the faults' targets and the watchdog's records.
+
+    ``cluster_uid`` is used to detect a kubeconfig that points to the wrong cluster. It is empty if no uid is
+    configured, or if the process uses in-cluster credentials.
     """
 
     platforms: Mapping[str, Platform]
@@ -88,9 +96,10 @@ class LedgerlessRevert(Value):
         )
 
     def find(self, run: str = "") -> FoundFaults:
-        """Return every fault, or those of one run. If a fault has both a record and a mark, the record is used.
+        """Find active faults from watchdog records and from marks on targets. Set ``run`` to filter by run ID.
 
-        An old mark without a record is only reported in ``doubts``, unless the caller specifies that mark's run.
+        If a fault has both a record and a mark, the record is used. A fault that is known only from a long-expired mark
+        (see ``OLD``) is included only if ``run`` names its run. Without ``run``, it produces a warning in ``doubts``.
         """
         doubts: list[str] = []
         record_names: dict[tuple[str, str], str] = {}

@@ -18,7 +18,10 @@ def after_bad_outcome(run: str, group: str) -> Iterator[Advice]:
 
 
 def to_look_at(group: str) -> Iterator[Advice]:
-    """Yield the command that inspects a Kubernetes workload. Yield nothing for other groups, such as those on AWS."""
+    """Suggest ``kubectl describe`` for a workload such as ``shop/Deployment/web``.
+
+    Yield nothing if ``group`` is not a Kubernetes workload, for example if it is an AWS resource.
+    """
     scope, _, workload = group.partition("/")
     kind, _, name = workload.partition("/")
     if name and "/" not in name and is_kind(kind):  # AWS group names have more parts
@@ -32,7 +35,10 @@ def to_record_cause(run: str) -> Advice:
 
 
 def to_allow(denied: Iterable[Denied]) -> Iterator[Advice]:
-    """Yield one piece of advice (a command or a sentence) for each distinct change that would allow a denied fault."""
+    """Suggest what the user could change so that the guards allow the denied faults.
+
+    Each suggestion is a command or a sentence. Targets that need the same change share one suggestion.
+    """
     targets: dict[str, list[str]] = {}
     for row in denied:
         if row.change:
@@ -44,7 +50,10 @@ def to_allow(denied: Iterable[Denied]) -> Iterator[Advice]:
 
 
 def how_to_include(events: Sequence[AuditEvent]) -> list[Advice]:
-    """Return the command that shows why no target was eligible, or nothing for a dry run that found targets."""
+    """Suggest a command that helps the user find out why a run had no eligible targets.
+
+    Return an empty list for a dry run in which the monkey did find targets.
+    """
     if any(event.phase is Phase.FIRED and not RunData.of(event).found for event in events):
         return [Advice("Check which targets the monkey selects", simian("check"))]
     return [] if events[0].dry_run else [Advice("Find out how to allow faults on a target", simian("why TARGET"))]

@@ -110,7 +110,10 @@ def fault_chart(faults: Sequence[InjectedFault], axis: Axis) -> Element:
 
 
 def fault_bars(faults: Sequence[InjectedFault], axis: Axis) -> Iterator[Element]:
-    """Yield one row of SVG bars per fault, showing its duration, its recovery and any unused planned time."""
+    """Yield a row of SVG bars for each fault, showing when it was active and how long the recovery took.
+
+    If a fault has not reached its planned end, another bar shows the planned duration.
+    """
     size = HEIGHT / (len(faults) or 1)
     for number, fault in enumerate(faults):
         injected, ended, recovered = _span(fault, axis.latest)

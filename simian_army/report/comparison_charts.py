@@ -38,7 +38,7 @@ class Chart(Value):
 
 
 def comparison_axis(judgement: Judgement, faults: Sequence[InjectedFault]) -> Axis | None:
-    """Return the time axis for a comparison, or None if the judge stored no values.
+    """Return the time axis for charts of affected and unaffected pods or instances, or None if there is no data.
 
     The period before the first fault is trimmed so that it takes up at most half of the axis.
     """
@@ -53,9 +53,10 @@ def comparison_axis(judgement: Judgement, faults: Sequence[InjectedFault]) -> Ax
 def metric_charts(
     metric: MetricResult, judgement: Judgement, faults: Sequence[InjectedFault], axis: Axis
 ) -> Iterator[Plot]:
-    """Yield a chart of a metric for affected and unaffected pods or instances.
+    """Yield a chart of one metric, with a line for the pods or instances that faults affected and a line for the rest.
 
-    If there is evidence that the metric got worse, also yield a chart of that evidence over time.
+    If there is statistical evidence that the metric got worse, a second chart shows how that evidence changed over
+    time.
     """
     groups = {"affected": _series(metric.affected, judgement), "others": _series(metric.unaffected, judgement)}
     scale = Scale.around([sample.value for series in groups.values() for sample in series])

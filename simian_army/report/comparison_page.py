@@ -38,9 +38,9 @@ DATES = (datetime(1980, 1, 1, tzinfo=UTC).timestamp(), datetime(9000, 1, 1, tzin
 
 
 class Summed(Value, omit_defaults=True):
-    """A metric's cumulative change (see ``Loss``).
+    """A metric's total change over a series of releases, as shown on the comparison page. The fields match ``Loss``.
 
-    ``since`` is the release from which the change is counted, or empty if it is counted from the baseline.
+    ``since`` names the release that the change is measured from. It is empty if that is the baseline release.
     """
 
     status: MetricStatus
@@ -51,9 +51,11 @@ class Summed(Value, omit_defaults=True):
 
 
 class PageMetric(Value, omit_defaults=True):
-    """A metric's result (see ``MetricResult``) with each release's median.
+    """One metric on the comparison page. Most fields are copied from its ``MetricResult``.
 
-    Only charted metrics have ``lines``. ``reason`` is set only if the metric is charted or has no ``difference``.
+    - ``new``, ``old``: the metric's median in the new and the old release.
+    - ``lines``: the data for the metric's chart; None if it has no chart.
+    - ``reason``: an explanation of the status. It is included only if the metric has a chart or ``difference`` is None.
     """
 
     name: str
@@ -70,11 +72,12 @@ class PageMetric(Value, omit_defaults=True):
 
 
 class Page(Value):
-    """The content of a comparison page, which is also its JSON form.
+    """The data for a page that compares two releases. It is rendered as HTML or serialized directly as JSON.
 
-    - ``start``: when the first sample begins; None if the samples have no dates. ``every``: seconds between samples.
-    - ``losses``: the cumulative changes of the metrics that are charted across releases. For other metrics, the only
-      cumulative figure is the ``loss`` field of their entry in ``metrics``.
+    - ``start``: the start time of the first sample; None if the samples have no dates.
+    - ``every``: the interval between samples, in seconds.
+    - ``losses``: the data for the charts that show how metrics changed over a series of releases. A metric without such
+      a chart has only its total change, in ``PageMetric.loss``.
     """
 
     verdict: Verdict

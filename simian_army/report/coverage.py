@@ -60,7 +60,10 @@ def owners_text(workload: WorkloadCoverage) -> str:
 
 
 def weakness_rows(workloads: Sequence[WorkloadCoverage]) -> list[list[str]]:
-    """Return a table row for each open weakness. The columns are ``WEAKNESS_HEADS``."""
+    """Return a table row for each unresolved weakness that tests found in these workloads.
+
+    ``WEAKNESS_HEADS`` has the column headings.
+    """
     return [
         [
             workload.name,
@@ -76,7 +79,10 @@ def weakness_rows(workloads: Sequence[WorkloadCoverage]) -> list[list[str]]:
 
 
 def reason_rows(coverage: Coverage) -> list[list[str]]:
-    """Return a table row for each reason why tests have no current result. The columns are ``REASON_HEADS``."""
+    """Return table rows that explain why workloads lack an up-to-date test result, with one row per reason.
+
+    ``REASON_HEADS`` has the column headings.
+    """
     tests: defaultdict[tuple[str, str], dict[str, None]] = defaultdict(dict)
     names: defaultdict[tuple[str, str], dict[str, None]] = defaultdict(dict)
     for workload in coverage.workloads:

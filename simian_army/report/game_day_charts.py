@@ -1,4 +1,4 @@
-"""Draw a whole game day on one time axis: its steps and their faults, the pauses, and the steady state."""
+"""Draw a game day's timeline, showing its steps, their faults, the pauses between steps and the probe results."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ class DrawnStep(Value):
 
 
 def steps_of(report: Report) -> list[DrawnStep]:
-    """Return a game day's steps in order, excluding the section that covers the whole game day."""
+    """Return the steps to draw on a game day's timeline, in order.
+
+    Each section of the report is a step, except for the one that summarises the whole game day.
+    """
     steps = [run for run in report.runs if not run.is_whole_day]
     return [*(DrawnStep(step, _pause_end(step, after)) for step, after in pairwise(steps)), *map(DrawnStep, steps[-1:])]
 

@@ -58,7 +58,10 @@ def read_game_day(log: GameDayLog, events: Sequence[AuditEvent], fleet: str) -> 
 
 
 def read_run_or_step(log: GameDayLog, events: Sequence[AuditEvent], fleet: str) -> Report:
-    """Build a run's report from its events. If the run is a game day step, use the step's result from that game day.
+    """Build a run's report from its events.
+
+    If the run was a game day step, report the step's result instead of the run's own. The two can differ, for example
+    if the step expected its fault to be denied.
 
     Raises:
         LedgerError: the game day or its runs cannot be read.
@@ -78,7 +81,10 @@ def read_run_or_step(log: GameDayLog, events: Sequence[AuditEvent], fleet: str) 
 
 
 def _summary(result: Result, steps: Sequence[tuple[StepProgress, Section]]) -> str:
-    """Return a game day's summary: the reason for its result, preceded by step counts if the steps' results differ."""
+    """Return the summary that explains a game day's result.
+
+    If the steps had different results, the summary starts with a tally such as ``Steps: 2 passed, 1 failed.``
+    """
     counts = Counter(
         SKIPPED
         if each.state == SKIPPED
@@ -137,9 +143,10 @@ def _set_aside(found: Section) -> Section:
 
 
 def _as_wanted(found: Section, result: Result) -> Section:
-    """Adjust the report section of a step that, as expected, injected no fault.
+    """Adjust a step's report section so that an expected denial or a dry run does not look like a problem.
 
-    The section's advice is dropped, and denials by guards are shown as passed checks.
+    If the step went as expected without injecting a fault, its suggested next steps are removed, and expected denials
+    are shown as passed checks. Any other section is returned unchanged.
     """
     if result.state != DONE or found.faults:
         return found
@@ -150,7 +157,10 @@ def _as_wanted(found: Section, result: Result) -> Section:
 
 
 def _whole_day(day: GameDayProgress, events: Sequence[AuditEvent]) -> list[Section]:
-    """Return the report section for the steady state measured across the whole game day, or an empty list."""
+    """Build the report section for the steady-state probes that ran throughout the game day.
+
+    Return a list with that one section, or an empty list if no such probes ran.
+    """
     probes = tuple(
         read_probes(
             event

@@ -73,9 +73,10 @@ def worst(statuses: Iterable[Status]) -> Status:
 
 
 class CheckResult(Value):
-    """The result of one check in a report: a fault on a target, a steady-state probe, or a denied target.
+    """One entry in a report's list of checks, which corresponds to a test case in JUnit.
 
-    ``seconds`` is the check's duration.
+    It holds the result of a fault or a steady-state probe, or the reason why a target was skipped. ``seconds`` is how
+    long the check took.
     """
 
     name: str
@@ -94,15 +95,16 @@ class Advice(Value):
 class InjectedFault(Value):
     """An injected fault, as shown in a report.
 
-    - ``effect``: the effect observed on the target. ``end``: the phase that ended the fault; empty while it is active.
+    - ``effect``: the effect observed on the target. ``end``: how the fault ended, such as ``reverted``; empty while it
+      is active.
     - ``proof``: the target's verified state after the fault ended.
     - ``stopped_early``: why the fault was reverted before its deadline, if it was.
     - ``judged``: when the fault's result became known.
     - ``planned_end``: the fault's deadline; None for a one-time fault such as an eviction.
-    - ``recovery_seconds``: None if the group did not recover, or if that is unknown.
+    - ``recovery_seconds``: how long the workload took to recover; None if it did not recover, or if that is unknown.
     - ``seconds``: how long the fault was active before its revert began.
-    - ``steps``: the platform's timestamped actions during the fault. ``ran_its_course``: true if the platform ran the
-      fault to completion.
+    - ``steps``: what the platform, such as AWS FIS, did during the fault, and when. ``ran_its_course``: true if the
+      platform ran the fault to completion.
     - ``pods``: the pod events during the fault.
     """
 
@@ -151,15 +153,16 @@ class MeasuredProbe(Value):
 
     @property
     def status(self) -> Status:
-        """The report status of the probe. A tolerated probe that did not pass counts as ``skipped``."""
+        """The probe's status in the report. With ``tolerated: true``, a probe that did not pass is ``skipped``."""
         status = STATUS_OF_RESULT[self.result]
         return "skipped" if self.is_tolerated and status != "passed" else status
 
 
 class Denied(Value):
-    """A guard's denial. ``target`` is the target's name, or the number of ineligible targets.
+    """A report entry that explains why a safety guard denied a fault.
 
-    ``change`` describes the change that would allow the fault.
+    ``target`` is normally the target's name. Targets that were not eligible for selection share one entry per reason,
+    in which ``target`` is a count such as ``3 not eligible``. ``change`` describes how to allow the fault, if known.
     """
 
     target: str
@@ -169,10 +172,12 @@ class Denied(Value):
 
 
 class Cause(Value):
-    """One cause of a failed run, recorded with ``simian analyse`` at the time ``at``.
+    """One cause of a run's failure and its planned fix (``remedy``), as recorded by a user with ``simian analyse``.
 
-    ``number`` is its position among the run's causes, from 1. ``workloads`` are the workloads that were blocked until
-    the run was analysed. ``done`` is when its remedy was closed, or None while the remedy is open.
+    - ``number``: the cause's position among those recorded for the run, starting at 1.
+    - ``at``: when the cause was recorded.
+    - ``workloads``: the workloads that the failure blocked until the run was analysed.
+    - ``done``: when the remedy was marked as done; None while it is open.
     """
 
     why: str
@@ -186,13 +191,14 @@ class Cause(Value):
 
 
 class Section(Value):
-    """One part of a report: a run, a game day step, or the steady state of the whole game day.
+    """One section of a report. It covers a run, a game day step, or the probes that ran throughout a game day.
 
-    ``planned`` describes the plan, and ``summary`` the result. ``tested`` lists the workloads as they were during the
-    run, and ``location`` is their cluster, account or server. ``ended`` is None while a fault is active or awaits
-    approval. ``judgement`` is the comparison of affected with unaffected pods or instances, if one was made.
-    ``rollout`` is the workload whose steady state was monitored after a rollout, without a fault. ``verdict`` is the
-    result in the format of the ``--json`` output.
+    - ``planned``, ``summary``: descriptions of the plan and of the result.
+    - ``tested``: the workloads as they were during the run. ``location``: their cluster, account or server.
+    - ``ended``: the end time; None while a fault is active or awaits approval.
+    - ``judgement``: the metric comparison between affected and unaffected pods or instances, if one was made.
+    - ``rollout``: the workload that was rolled out, if the run monitored a rollout instead of injecting a fault.
+    - ``verdict``: the result as it appears in ``--json`` output.
     """
 
     name: str
@@ -227,9 +233,10 @@ class Section(Value):
 
 
 class LedgerRows(Value):
-    """The range of ledger rows that a report is based on, and the last row's hash, which covers all earlier rows.
+    """The range of ledger rows that a report is based on, so that the report can be audited.
 
-    ``verified`` describes the result of verifying the hash chain, and is empty if the chain was not verified.
+    ``hash`` is the hash of the last row. The ledger is a hash chain, so this hash also depends on all earlier rows.
+    ``verified`` describes the result of verifying the chain, and is empty if it was not verified.
     """
 
     first: int
@@ -292,9 +299,12 @@ class Problem(Value):
 
 
 class Workload(Value):
-    """The tests of one workload during a period. ``faults`` lists the fault kinds; the numeric fields count outcomes.
+    """A summary of one workload's tests during the reporting period.
 
-    ``tested`` holds the revision and images that the workload had in its last test.
+    - ``tests``: the total number of tests.
+    - ``clean``, ``bad``, ``inconclusive``: how many tests passed, failed and were inconclusive.
+    - ``faults``: the kinds of fault that were injected.
+    - ``tested``: the workload's revision and images at the time of its last test.
     """
 
     name: str
@@ -311,9 +321,10 @@ class Workload(Value):
 
 
 class Occurrence(Value):
-    """One run in which a recurring problem occurred, with its causes. There are no causes until the run is analysed.
+    """One run in which a recurring problem appeared. ``causes`` is empty until a user analyses the run.
 
-    ``at`` is when the cause was recorded, or when the workload failed.
+    For a recurring cause, ``at`` is when the cause was recorded. For a recurring failure, it is when the workload
+    failed.
     """
 
     run: str

@@ -57,7 +57,10 @@ class TestedFault(Value):
 
 
 class WorkloadTests(Struct):
-    """The results of one workload's faults so far. Only the latest result and the failures are retained."""
+    """Accumulates one workload's fault results for a report.
+
+    All results are counted, but only the failures and the latest result are stored in full.
+    """
 
     latest: TestedFault
     words: Counter[Word] = field(default_factory=Counter)
@@ -65,10 +68,10 @@ class WorkloadTests(Struct):
     problems: list[Problem] = field(default_factory=list)
 
     def add(self, found: TestedFault, causes: tuple[Cause, ...]) -> None:
-        """Add the result of the workload's next fault.
+        """Add a fault's result. Results must be added in chronological order.
 
-        The fault counts as the retest of any earlier failures that involved the same fault kind and have not been
-        retested yet.
+        If the workload failed under the same kind of fault earlier and has not been retested since, this result is
+        recorded as the retest of that failure.
         """
         attempt, result = found.attempt, found.result
         retest = f"{attempt.at:%Y-%m-%d}: {_told(result)}"
@@ -124,7 +127,10 @@ def read_period(ledger: SqlLedger, since: datetime, until: datetime, fleet: str,
 
 
 def with_coverage(report: PeriodReport, coverage: Coverage) -> PeriodReport:
-    """Add the coverage to a report. The report's status cannot be ``passed`` if an opted-in workload is untested."""
+    """Return the report with the test coverage table added.
+
+    If any opted-in workload is untested, the new report's status cannot be ``passed``.
+    """
     summary = " ".join(filter(None, (report.summary, f"{coverage.summary}.", untested_text(coverage))))
     is_complete = not (coverage.untested or coverage.gaps)
     return replace(report, status=_status(report, is_complete=is_complete), summary=summary, coverage=coverage)
@@ -232,7 +238,11 @@ def _follow_ups(open_remedies: Sequence[Cause], came_back: Sequence[Recurrence])
 
 
 def _advice(workloads: Sequence[Workload], open_remedies: Sequence[Cause]) -> Iterator[Advice]:
-    """Yield commands to inspect and analyse the latest unexplained failure, and a command to mark a remedy as done."""
+    """Yield the suggested next steps for the report.
+
+    If any failures have no recorded cause, suggest inspecting and analysing the latest one. If any remedies (planned
+    fixes) are open, show how to mark them as done.
+    """
     waiting = [problem for workload in workloads for problem in workload.problems if not problem.causes]
     if waiting:
         run = max(waiting, key=lambda problem: problem.at).run

@@ -1,4 +1,7 @@
-"""Read the follow-up on failed runs: which remedies are still open, and which causes and failures recurred."""
+"""Read the causes and remedies (planned fixes) that users recorded for failed runs.
+
+Reports use them to list the remedies that are still open, and the causes and failures that keep recurring.
+"""
 
 from __future__ import annotations
 
@@ -18,16 +21,20 @@ from simian_army.results.faults import outcome_word
 from simian_army.results.record import ROLLOUT
 
 DONE = "remedy-done"
-"""The rule name and key prefix of the FOUND event that closes a remedy.
+"""Identifies the ledger event that marks a remedy (a planned fix) as done. Used as its rule name and key prefix.
 
-An ANALYSED event is not used, because it would also unblock the workloads that were blocked when the run failed.
+The event has the phase FOUND rather than ANALYSED, because an ANALYSED event would also unblock the workloads that the
+failed run had blocked.
 """
 
 CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]
 
 
 def done_event(event_factory: EventFactory, run: Run, cause: Cause, reason: str) -> AuditEvent:
-    """Return the event that marks a remedy as done. Its key prevents duplicates in the ledger."""
+    """Return the ledger event that marks the fix for ``cause`` as done.
+
+    The event's key is derived from the run and the cause, so the ledger stores the event only once.
+    """
     why = f" ({reason})" if reason else ""
     detail = f"remedy {cause.number} marked as done by {event_factory.actor}{why}: {cause.remedy}"
     about = FindingData(rule=DONE, severity="info", cause=cause.number, detail=detail)
@@ -40,9 +47,10 @@ def is_follow_up(event: AuditEvent) -> bool:
 
 
 def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
-    """Return the causes recorded in one run's events, which must be in order.
+    """Return the failure causes that users recorded for a run, given the run's events in chronological order.
 
-    Causes are numbered consecutively across all analyses. A duplicate of a cause whose remedy is still open is omitted.
+    If the run was analysed more than once, the numbering continues from one analysis to the next. A cause that is
+    entered again while its remedy is still open is listed only once.
     """
     causes: list[Cause] = []
     for event in filter(is_follow_up, events):
@@ -59,7 +67,9 @@ def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
 
 
 def read_causes(ledger: SqlLedger) -> CausesByRun:
-    """Return the causes of every run that was ever analysed, in the order of their first analysis.
+    """Return all failure causes that users have recorded with ``simian analyse``, grouped by run id.
+
+    The runs are ordered by when they were first analysed.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -12,7 +12,10 @@ from simian_army.results.requests import RequestSecond
 
 
 def seconds_of(probe: MeasuredProbe) -> list[RequestSecond]:
-    """Return the probe's requests, second by second. A second that spans two samples appears twice."""
+    """Return the probe's per-second request statistics in chronological order.
+
+    If one second's requests were split between two samples, that second has two entries.
+    """
     return sorted((second for item in probe.measured for second in item.requests), key=lambda second: second.at)
 
 

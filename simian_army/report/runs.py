@@ -129,9 +129,9 @@ def read_section(
 
 
 def subjects_of(event: AuditEvent) -> Sequence[Subject]:
-    """Return the workloads that were tested, according to a fault or rollout event.
+    """Return the tested workloads that are listed in a fault's or a rollout's ledger event.
 
-    Events from earlier versions record only the workload's name.
+    Events written by older versions of Simian Army contain only the workload's name.
     """
     data = AnyData.of(event)
     return data.tested or (Subject(data.group or target_name(event)),)
@@ -151,10 +151,11 @@ def location_in(events: Iterable[AuditEvent]) -> Location | None:
 
 
 def with_result(checks: Sequence[CheckResult], result: Result, name: str) -> tuple[CheckResult, ...]:
-    """Make a report's checks agree with its overall result, because CI systems read only the checks.
+    """Adjust a report's checks so that the worst one matches the overall result.
 
-    A check with a worse status than the overall result did not affect that result, so it is shown as skipped. If no
-    check has the result's status, the result is added as the first check.
+    CI systems look only at the individual checks. A check that is worse than the overall result evidently did not count
+    towards it, so it is marked as skipped. If no check matches the overall result, one called ``name`` is added at the
+    front.
     """
     status = STATUS_OF_WORD[result.word]
     rank = WORST_FIRST.index
@@ -165,7 +166,7 @@ def with_result(checks: Sequence[CheckResult], result: Result, name: str) -> tup
 
 
 def read_probes(events: Iterable[AuditEvent], measured: Iterable[AuditEvent] = ()) -> Iterator[MeasuredProbe]:
-    """Yield each probe of the steady state, with its values and its result."""
+    """Yield the measurements and the result of each steady-state probe that appears in ``events`` or ``measured``."""
     by_name: dict[str, list[Measurement]] = {}
     results: dict[str, ProbeConclusion] = {}
     totals: dict[str, RequestTotals] = {}
@@ -203,7 +204,7 @@ def evidence_of(events: Sequence[AuditEvent]) -> LedgerRows:
 
 
 def _title(run: Section) -> str:
-    """Return a report title that names the faults and their targets, or the rollout."""
+    """Return the report's title, such as ``FAULT on TARGET``, or ``Rollout of WORKLOAD`` if a rollout was monitored."""
     if run.rollout:
         return f"Rollout of {run.rollout}"
     names = dict.fromkeys(f"{fault.kind} on {fault.target}" for fault in run.faults)
@@ -268,7 +269,11 @@ def _faults(record: RunRecord) -> Iterator[InjectedFault]:
 def _checks(
     record: RunRecord, events: Sequence[AuditEvent], probes: Sequence[MeasuredProbe], judgement: Judgement | None
 ) -> Iterator[CheckResult]:
-    """Yield a check result for each target and each probe, and one for the judge's comparison."""
+    """Yield the checks that a run's report lists.
+
+    There is one for each target and each probe, plus one for any metric comparison of affected and unaffected pods or
+    instances.
+    """
     for fault in record.injected:
         found = fault_result(fault)
         if fault.report:
@@ -311,7 +316,11 @@ def _not_injected(record: RunRecord) -> Iterator[tuple[str, str]]:
 
 
 def _by_stage(probe: MeasuredProbe, faults: Sequence[InjectedFault]) -> Iterator[Measurement]:
-    """Yield a probe's measurements, moving samples outside the fault period to the ``before`` or ``after`` stage."""
+    """Yield a probe's measurements, with each sample assigned to the correct stage of the run.
+
+    A sample recorded as ``during`` is moved to ``before`` if it precedes the first injection, or to ``after`` if it
+    follows the end of the last fault.
+    """
     start = min((fault.injected.timestamp() for fault in faults), default=0.0)
     end = max((fault.ended.timestamp() if fault.ended else inf for fault in faults), default=inf)
     for item in probe.measured:

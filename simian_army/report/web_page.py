@@ -188,7 +188,8 @@ def _run(run: Section, steps: Figure | None) -> ShownRun:
 def time_line_of(run: Section, steps: Figure | None = None) -> Figure | None:
     """Return a figure with a run's faults and probes on one timeline.
 
-    Return None if there is nothing to draw, or if ``steps`` (the game day's figure) shows the run at a similar scale.
+    Return None if there is nothing to draw, or if the run fills at least half of the game day's timeline (``steps``),
+    which would make a separate figure redundant.
     """
     if not (run.probes or (steps is None and run.faults)):
         return None

@@ -110,14 +110,20 @@ def end_text(fault: InjectedFault, *, is_short: bool = False) -> str:
 
 
 def judgement_text(judgement: Judgement) -> str:
-    """Describe the comparison's overall result. The reason is omitted if it repeats a metric's reason."""
+    """Summarise a metric comparison with its score, the reason for its verdict, and any note on recovery.
+
+    The reason is omitted if the report already shows it for an individual metric.
+    """
     is_said = any(metric.reason in judgement.reason for metric in notable_metrics(judgement) if metric.reason)
     texts = (f"score {judgement.score:.0f} of 100", "" if is_said else judgement.reason, judgement.recovery)
     return "; ".join(filter(None, texts))
 
 
 def notable_metrics(judgement: Judgement) -> list[MetricResult]:
-    """Return the metrics that have the role ``guard`` or a status other than ``ok``, with ``harmed`` ones first."""
+    """Return the metrics that are worth showing in a report, starting with those that the fault harmed.
+
+    A metric is included if its status is not ``ok``, or if it can fail the comparison on its own (``role: guard``).
+    """
     found = [metric for metric in judgement.metrics if metric.role == "guard" or metric.status != "ok"]
     return sorted(found, key=lambda metric: (metric.status != "harmed", metric.role != "guard"))
 
@@ -128,7 +134,10 @@ def samples_of(probe: MeasuredProbe) -> list[Sample]:
 
 
 def result_text(probe: MeasuredProbe) -> str:
-    """Describe a probe's result, whether its failures are tolerated, and the reason if it did not pass."""
+    """Describe a probe's result, followed by the reason if the probe did not pass.
+
+    The text also notes if the probe is configured to tolerate failures.
+    """
     return ": ".join(filter(None, result_parts(probe)))
 
 

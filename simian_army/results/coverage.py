@@ -1,4 +1,4 @@
-"""The data model for test coverage: which workloads have a current result for each test and fault.
+"""The data model for the coverage table, which shows the tests and faults that each workload has recently undergone.
 
 simian_army/app/coverage.py reads the data and builds the table.
 """
@@ -22,7 +22,10 @@ from simian_army.results.resilience import PastTest, WorkloadTests
 State: TypeAlias = Literal["failed", "passed", "outdated", "inconclusive", "denied", "never run"]
 
 STATES: Sequence[State] = ("failed", "passed", "outdated", "inconclusive", "denied", "never run")
-"""The states of a coverage cell, highest priority first. A workload takes the highest-priority state of its cells."""
+"""The possible states of a cell in the coverage table.
+
+The order matters: a workload's overall state is the first one in this list that appears in its row.
+"""
 
 TESTED: Sequence[State] = ("failed", "passed")
 
@@ -41,7 +44,10 @@ _LONGEST_NUMBER = 6  # digits of a revision number; a pod-template-hash, which m
 
 
 class Cell(Value):
-    """The state of one test or fault on one workload. ``run`` and ``at`` identify its result, if it has one."""
+    """A cell in the coverage table, which shows how one workload did in one test or under one kind of fault.
+
+    ``run`` and ``at`` are the run id and the time of that result. They are unset if there is no result.
+    """
 
     state: State
     detail: str = ""
@@ -67,7 +73,7 @@ class Weakness(Value):
 class WorkloadCoverage(Value):
     """One workload's row in the coverage table.
 
-    ``id`` is the workload's group, such as ``shop/Deployment/web``, and ``name`` is the short form ``shop/web``.
+    ``id`` is the workload's full name, such as ``shop/Deployment/web``, and ``name`` is the short form ``shop/web``.
 
     ``cells`` has the state of each test and fault that applies to the workload. ``monkeys`` lists the monkeys that may
     select the workload.
@@ -140,7 +146,7 @@ class Coverage(Value):
         return replace(self, workloads=rows)
 
     def totals_json(self) -> dict[str, Any]:
-        """Return the numbers of tested, opted-in and other workloads for JSON output."""
+        """Return the counts of tested, opted-in and not opted-in workloads, for JSON output."""
         opted_in = self.opted_in
         return {"tested": self.tested, "opted_in": opted_in, "not_opted_in": len(self.workloads) - opted_in}
 
@@ -177,7 +183,11 @@ def cells_of_tests(tests: WorkloadTests, workload: Target, now: datetime) -> dic
 
 
 def open_weaknesses(tests: WorkloadTests | None, faults: Mapping[str, Sequence[PastResult]]) -> Iterator[Weakness]:
-    """Yield a workload's weaknesses from resilience tests, then the fault kinds whose latest result is a failure."""
+    """Yield a workload's unresolved weaknesses.
+
+    Those found by resilience tests come first. A fault kind also counts as a weakness if the workload failed its latest
+    conclusive run with that kind.
+    """
     for each in tests.open_weaknesses if tests else ():
         weakness, past = each.weakness, each.found
         about = str(weakness.id), past.test.title, weakness.evidence, past.run, past.at

@@ -1,4 +1,7 @@
-"""Explain why a run injected no fault or skipped some targets, and summarise a read-only monkey's findings."""
+"""Explain why a run skipped some targets or injected no fault at all.
+
+This module also summarises the findings of monkeys that only inspect targets and never inject faults.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ GAPS_NAMED = 20
 """The maximum number of unreadable namespaces, regions or servers that a result's reason lists by name."""
 
 STATES: Mapping[str, str] = {"prove": "untested", "proved": "proved", "exempt": "exempt"}
-"""The display text for each finding state that does not call for a fix."""
+"""Maps a finding's state to the label that users see. It omits the state ``fix``, which is counted as a problem."""
 
 
 class Refusal(NamedTuple):
@@ -46,7 +49,7 @@ def refusals(summary: SummaryData) -> Sequence[Refusal]:
 
 
 def denials(run: RunRecord) -> Mapping[str, str]:
-    """Map the name of each target that was selected but then skipped to the reason."""
+    """Return the reasons why selected targets were denied a fault, keyed by target name."""
     reasons: dict[str, list[str]] = {}
     for name, guard, reason, _ in refusals(run.summary):
         reasons.setdefault(name, []).append(f"{guard}: {reason}")
@@ -70,7 +73,7 @@ def _reasons_text(run: RunRecord) -> str:
 
 
 def with_gaps(found: Result, run: RunRecord) -> Result:
-    """Return the result, adding to its reason the namespaces, regions or servers that the run could not read."""
+    """Append a note to the result's reason if the run could not read some namespaces, regions or servers."""
     return replace(found, reason=f"{found.reason} {gaps_text(run.gaps)}") if run.gaps else found
 
 
@@ -80,7 +83,10 @@ def gaps_text(gaps: Sequence[str]) -> str:
 
 
 def without_reasons(found: Result, run: RunRecord) -> Result:
-    """Return the result without the denial reasons, for use when the output has already listed those reasons."""
+    """Replace the details of denied faults in a result with "for the reasons above".
+
+    Use this if the denials have already been printed.
+    """
     if found.state == REFUSED and was_refused(run):
         return with_gaps(replace(found, reason="No fault was injected, for the reasons above."), run)
     reasons = _reasons_text(run)
@@ -89,9 +95,10 @@ def without_reasons(found: Result, run: RunRecord) -> Result:
 
 
 def was_refused(run: RunRecord) -> bool:
-    """Return True if guards denied this run's faults, or the faults await approval.
+    """Return True if a guard ruled out any of this run's targets, or if a fault is waiting for approval.
 
-    Return False for a run without targets, because such a run does not show what the guards would have decided.
+    A run that simply found no targets does not count as refused, because the guards had nothing to check. Ineligible
+    targets also do not count if the monkey would not have selected any of the eligible ones.
     """
     return bool(_without_fault(run)) or (bool(not_eligible(run)) and not _selects_none(run))
 
@@ -133,12 +140,15 @@ def _selects_none(run: RunRecord) -> bool:
 
 
 def findings_text(states: Iterable[str]) -> str:
-    """Count findings by state, as in ``2 problems, 1 untested``. A finding without a state counts as a problem."""
+    """Summarise findings as text such as ``2 problems, 1 untested``, given each finding's state.
+
+    Any state that is not in ``STATES``, including an empty one, counts as a problem.
+    """
     counts = Counter(STATES.get(state, "") for state in states)
     problems = f"{counts[''] or 'no'} problem{'' if counts[''] == 1 else 's'}"
     return ", ".join([problems, *unchanged_texts(counts)])
 
 
 def unchanged_texts(counts: Mapping[str, int]) -> list[str]:
-    """Return texts such as ``1 untested`` for the findings that need no fix. ``counts`` is keyed by display text."""
+    """Format the counts of findings that need no fix. For example, ``{"untested": 1}`` becomes ``["1 untested"]``."""
     return [f"{counts[word]} {word}" for word in STATES.values() if counts.get(word)]

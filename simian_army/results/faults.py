@@ -27,7 +27,10 @@ _WORDS: Mapping[str, Word] = {CLEAN: "passed", INCONCLUSIVE: "inconclusive", BAD
 
 
 def outcome_word(judged: AuditEvent) -> Word:
-    """Return a fault's result from its JUDGED event alone, for listeners that do not see the fault's other events."""
+    """Return a fault's result, such as ``passed``, from the JUDGED event that records its outcome.
+
+    This is for callers that have only this one event, rather than the fault's whole history.
+    """
     data = OutcomeData.of(judged)
     told = data.result or _WORDS.get(data.outcome, "failed")
     return next((word for word in EXIT_CODES if word == told), "failed")
@@ -45,7 +48,10 @@ def fault_result(fault: FaultRecord) -> Result:
 
 
 def _tests_result(fault: FaultRecord) -> Result:
-    """Return the result of resilience tests. A weakness counts even if later tests were cut short."""
+    """Return the overall result of one workload's resilience tests.
+
+    If the tests have not all finished, the result is inconclusive, unless one of them has already failed.
+    """
     found = report_result(fault.report or ResilienceReport(fault.group))
     if found.word == "failed" or (fault.report and fault.report.finished == len(fault.report.tests)):
         return found
@@ -127,7 +133,10 @@ def _success(fault: FaultRecord) -> str:
 
 
 def _later(fault: FaultRecord) -> list[str]:
-    """Describe how the fault ended, if it ended after its result was known."""
+    """Return a note on when the fault was reverted or its workload recovered, if that came after its result was known.
+
+    A forced close is noted too. The list is empty if there is nothing to add.
+    """
     event = fault.later
     if event is None:
         return []

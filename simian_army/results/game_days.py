@@ -16,10 +16,16 @@ from simian_army.results.record import RunRecord
 from simian_army.results.runs import run_result
 
 DONE, STOPPED, BROKEN = "done", "interrupted", "broken"
-"""The states of a step or game day that went as expected, was stopped, or broke the steady state."""
+"""Final states of a game day or one of its steps.
+
+``DONE``: it went as expected. ``STOPPED``: it was interrupted. ``BROKEN``: the steady state was violated.
+"""
 
 SKIPPED, HALTED = "skipped", "halted"
-"""The states of a step that was skipped or stopped by a halt. The step does not count, but the game day continues."""
+"""The states of a game day step that was skipped, or was stopped because fault injection was halted.
+
+In both cases the game day continues, and the step does not count towards its result.
+"""
 
 PARTLY_DONE, ONLY_DRY, UNANSWERED, CUT_SHORT = "partly done", "dry run", "unanswered", "cut short"
 """The states that describe how a game day ended.
@@ -74,9 +80,9 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def _why_no_proof(run: RunRecord) -> str:
-    """Check that a run counts as denied by the guards. Return an empty string if so, or else the reason why not.
+    """Explain why a run does not satisfy a step that expects a denial. Return an empty string if it does.
 
-    The run must have injected nothing because guards denied its fault. A denial due only to a halt does not count.
+    A guard must have denied the run's fault. It is not enough that all fault injection happened to be halted.
     """
     if not was_refused(run):
         return "no guard denied it"
@@ -105,7 +111,10 @@ def step_ending(number: int, state: str, run: RunRecord) -> str:
 
 
 def halted_scopes(run: RunRecord) -> list[str]:
-    """Return the namespaces whose halts ended or denied this run's faults. An empty name means the whole fleet."""
+    """Return the namespaces in which a halt (an emergency stop) blocked this run's faults or ended them early.
+
+    An empty string in the list stands for a fleet-wide halt.
+    """
     return sorted({reason.scope for reason in _halts(run) if reason.code is Code.HALTED})
 
 

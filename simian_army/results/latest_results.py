@@ -1,4 +1,4 @@
-"""Read from the ledger each workload's latest results, and the latest reasons why guards denied its faults."""
+"""Query the ledger for the data in the coverage table: each workload's latest test results and denied faults."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ from simian_army.results.model import Word
 from simian_army.results.resilience import WorkloadTests, summarize_tests
 
 SEARCHED_DENIALS = 500
-"""The number of recent runs with denials to read. It is limited because one run can list a hundred denied faults."""
+"""How many of the most recent DENIED events are searched to find out why a workload's faults were denied.
+
+The search is limited because a single event can list a hundred denied faults.
+"""
 
 
 class PastResult(Value):
@@ -42,10 +45,11 @@ class Denial(Value):
 def read_fault_results(
     ledger: SqlLedger, cluster: str, *, embedded: bool
 ) -> Mapping[str, Mapping[str, Sequence[PastResult]]]:
-    """Return the latest passed, failed and inconclusive results, oldest first, by workload and fault kind.
+    """Return the latest fault results as ``{workload: {fault kind: results}}``.
 
-    Results from clusters other than ``cluster`` (a uid) do not count, and results from embedded and real platforms are
-    never mixed.
+    Each list holds the latest pass, the latest failure and the latest inconclusive result, if any, oldest first.
+    ``cluster`` is a cluster uid, and results from other clusters are ignored. If ``embedded`` is true, only results
+    from the built-in simulated platforms are read; otherwise, only results from real ones.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -64,7 +68,10 @@ def read_fault_results(
 
 
 def read_test_results(ledger: SqlLedger, cluster: str, *, embedded: bool) -> Mapping[str, WorkloadTests]:
-    """Return the latest resilience tests and the open weaknesses by workload, filtered like ``read_fault_results``.
+    """Return each workload's latest resilience test results and unresolved weaknesses.
+
+    ``cluster`` is a cluster uid, and results from other clusters are ignored. ``embedded`` selects results from the
+    built-in simulated platforms instead of real ones.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -75,9 +82,10 @@ def read_test_results(ledger: SqlLedger, cluster: str, *, embedded: bool) -> Map
 def read_denials(
     ledger: SqlLedger, since: datetime, cluster: str, temporary: Container[str], *, embedded: bool
 ) -> Mapping[tuple[str, str], Denial]:
-    """Return the latest denial by workload and monkey.
+    """Return the latest reason why a guard denied a fault, for each ``(workload, monkey)`` pair.
 
-    If several guards denied a fault, those not listed in ``temporary`` take precedence.
+    ``temporary`` names the guards whose denials are only temporary. If several guards denied the same fault, a lasting
+    denial is reported in preference to a temporary one.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -98,7 +106,7 @@ def read_denials(
 
 
 def _words_by_workload(judged: AuditEvent) -> Iterator[tuple[str, Word]]:
-    """Yield the result for the target's workload, and for each workload in the blast radius."""
+    """Yield ``(workload, result)`` for the workload that a fault targeted, and for any others that it affected."""
     data, word = OutcomeData.of(judged), outcome_word(judged)
     yield data.group or data.target.name, word
     yield from ((workload, "failed") for workload in data.unrecovered)

@@ -26,7 +26,10 @@ JUDGE = "judge"
 """The probe name used to record the metric comparison between affected and unaffected pods or instances."""
 
 WORST: Sequence[SteadyStateResult] = ("broken", "inconclusive", "held")
-"""Steady-state results, worst first. A run has several if it injected faults at different times."""
+"""The possible steady-state results, from worst to best.
+
+A run that injects faults at different times has several results, and this order is used to pick the worst.
+"""
 
 
 class Sample(Value, array_like=True):
@@ -41,7 +44,9 @@ class Sample(Value, array_like=True):
 
 
 class Answer(Value):
-    """A probe's current result: one sample, plus the fields common to all of its samples (see ``Measurement``).
+    """The result of running a probe once.
+
+    Besides the ``sample``, it carries the probe's name, limits and unit, which are documented in ``Measurement``.
 
     - ``detail``: a description of the result.
     - ``grace``: if set, the probe may fail during a fault, but must pass within this many seconds after the fault ends.
@@ -66,7 +71,10 @@ class Answer(Value):
 
 
 Measure: TypeAlias = Callable[[Sequence[Target]], Sequence[Answer]]
-"""A function that runs all probes of a steady state once. The targets fill in the placeholders in queries."""
+"""A function that runs each steady-state probe once and returns the results.
+
+It takes the faults' targets, which are used to fill in placeholders in the probes' queries.
+"""
 
 
 class Measurement(Value):
@@ -120,7 +128,11 @@ class GroupComparison(Protocol):
     """Compares the pods or instances affected by a run's faults with the unaffected ones in the same workloads."""
 
     def add_fault(self, target: Target, others: Sequence[Target], group: Sequence[Target]) -> None:
-        """Register a fault's target, the rest of its blast radius, and the members of the target's group."""
+        """Add a fault to the comparison.
+
+        ``others`` are the targets that the fault affects in addition to ``target``. ``group`` lists the pods or
+        instances of the target's workload.
+        """
         ...
 
     def add_sample(self, stage: Stage, targets: Sequence[Target]) -> Answer:
@@ -166,7 +178,10 @@ def conclusion_of(data: Json) -> Conclusion:
 
 
 def values_in(measured: Sequence[Measurement], stage: Stage) -> str:
-    """Describe the range of the values in one stage or, if the probe ever failed, the number of failed samples."""
+    """Summarise a probe's values in one stage of a run, for example ``12 to 40 ms``.
+
+    If the probe failed in any stage, count this stage's failures instead, for example ``2 of 15 failed``.
+    """
     samples: list[Sample] = [sample for item in measured if item.stage == stage for sample in item.samples]
     if not samples:
         return "-"

@@ -35,9 +35,9 @@ EVERY = 2.0
 """Seconds between two samples of each probe. This is also how long the baseline of HTTP requests is measured."""
 
 AFTER = 30.0
-"""Seconds to keep measuring after a run's last fault, because metrics show harm with a delay.
+"""Seconds to keep measuring after a run's last fault, because harm can take a while to show up in metrics.
 
-HTTP probes also use their high request rate for this long after an injection and after a revert.
+This is also how long HTTP probes send requests at an increased rate after each injection or revert.
 """
 
 THROTTLED = 60.0
@@ -50,15 +50,15 @@ BASELINE_HINT = "run Simian Army inside the cluster, and check network policies,
 
 
 class ProbeRecord(Struct):
-    """The results of one probe.
+    """Accumulates one probe's results during a run.
 
-    ``broken`` describes the first failure, and ``unknown`` the first missing result. Both consider only results that
-    count against the steady state.
-
-    ``unsaved`` has the samples that are not in the ledger yet, with the description of the last failed result (or the
-    last missing one, if none failed). ``unsaved_requests`` are the requests that those samples summarise.
-    ``bad_in_a_row`` counts the failures since the last pass. ``was_late`` is True if the probe failed during its grace
-    period.
+    - ``broken``, ``unknown``: descriptions of the first failure and of the first missing result. Results from the grace
+      period, in which the probe is allowed to fail, do not count.
+    - ``unsaved``: for each stage, the samples that have not been written to the ledger, and a description of the last
+      failure among them. If none failed, it describes the last missing result.
+    - ``unsaved_requests``: the request statistics for those samples.
+    - ``bad_in_a_row``: the number of failures since the probe last passed.
+    - ``was_late``: true if the probe failed during its grace period.
     """
 
     latest: Answer
@@ -114,15 +114,15 @@ class ProbeRecord(Struct):
 
 
 class SteadyStateRecord(Struct):
-    """The results of all probes in one run, or in one game day step.
+    """Runs the steady-state probes for one run or game day step, and collects their results.
 
-    ``measure`` runs the probes, ``about`` is added to each event's data, and ``comparison`` compares affected with
-    unaffected pods or instances. ``streams`` send the HTTP probes' requests from the baseline onwards. No baseline is
-    measured when the immune system monitors a rollout.
-
-    ``causes`` maps each stream to the ids of the targets whose faults affect it, and covers only streams that send
-    requests to a workload's own Service. If such a stream breaks the steady state, only those faults are reverted and
-    marked as failed.
+    - ``measure``: the function that runs the probes.
+    - ``about``: extra data to include in each ledger event.
+    - ``comparison``: compares the metrics of affected and unaffected pods or instances.
+    - ``streams``: the request senders for the HTTP probes, by probe name. They start when the baseline is measured.
+      Runs that only monitor a rollout do not measure a baseline.
+    - ``causes``: for each probe of a workload's own Service, the ids of the fault targets that affect that Service. If
+      the probe fails, only the faults on those targets are reverted and marked as failed.
     """
 
     run: Run
@@ -183,7 +183,10 @@ class SteadyStateRecord(Struct):
                 self.streams.pop(name).close()
 
     def broken_traffic(self) -> dict[str, Reason]:
-        """Return, by target id, the reason to end each fault that affects a Service whose requests are failing."""
+        """Find the faults that must end because requests to a Service that they affect are failing.
+
+        Return a mapping from each fault's target id to the reason.
+        """
         broken = {name: record.broken for name, record in self._probes().items() if record.broken}
         return {id_: broken_steady_state(why) for name, why in broken.items() for id_ in self.causes.get(name, ())}
 
@@ -206,7 +209,10 @@ class SteadyStateRecord(Struct):
             stream.close()
 
     def add_sample(self, stage: Stage, targets: Sequence[Target] = (), passed: float = 0.0) -> Reason:
-        """Run each probe once. Return why a fault must not start or continue, or an empty reason.
+        """Run each probe once and record the results.
+
+        If the steady state is broken or unknown, return the reason, so that the caller can skip or end the fault.
+        Otherwise, return an empty reason.
 
         ``passed`` is the number of seconds since the last fault ended.
         """
@@ -267,7 +273,9 @@ class SteadyStateRecord(Struct):
         return SteadyStateData.from_json(to_data(value)) | self.about
 
     def conclude(self, unfinished: str = "", target: str = "") -> Conclusion:
-        """Return whether the steady state held. ``unfinished``, if set, explains why that cannot be known.
+        """Decide from the recorded probe results whether the steady state held.
+
+        If measuring was cut short, pass the reason as ``unfinished``. The conclusion is then inconclusive at best.
 
         If ``target`` (an id) is given, ignore the Services that are affected only by faults on other targets.
         """

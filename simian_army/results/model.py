@@ -1,4 +1,4 @@
-"""The result of a fault, a run or a game day. Every output format displays this result unchanged."""
+"""The ``Result`` type for faults, runs and game days. All output formats use it, so they always agree."""
 
 from __future__ import annotations
 
@@ -13,7 +13,11 @@ EXIT_CODES: Mapping[Word, int] = {"failed": 1, "inconclusive": 4, "not tested": 
 """The exit code for each result, worst first. A dry run that would inject a fault exits with 0."""
 
 INJECTED, REFUSED, ANY = "injected", "refused", "any"
-"""The outcomes that a game day step can expect: the target recovers from the fault, guards deny it, or either one."""
+"""The outcomes that a game day step can expect.
+
+``INJECTED``: the fault is injected and the target recovers. ``REFUSED``: a guard denies the fault. ``ANY``: either
+outcome is acceptable.
+"""
 
 STUCK = "stuck"
 """The ``Result.state`` used when a fault could not be reverted."""
@@ -32,7 +36,7 @@ class Result(Value):
     """A result (passed, failed, inconclusive or not tested) with its reason in full sentences.
 
     - ``exit_code``: the exit code of the command that produced the result.
-    - ``state``: a more specific word, such as ``stuck``. Game days store it, and add it to the ``as_json`` output.
+    - ``state``: a more detailed status, such as ``stuck``. Game days store it and include it in their JSON output.
     - ``later``: sentences about what happened after the result was known. They do not change the result.
     - ``pods``: sentences with further observations of the pods. They do not change the result either.
     """

@@ -10,7 +10,7 @@ from simian_army.core.text import join_first
 from simian_army.results.model import sentence
 
 NAMED = 3
-"""How many pods or workloads one sentence names."""
+"""The maximum number of pods or workloads to list by name in one sentence."""
 
 _EXCUSES: Mapping[Excuse, str] = {
     Excuse.INTENDED: "a fault intentionally stopped the pod",

@@ -25,7 +25,10 @@ Answer: TypeAlias = Literal["ready", "not ready", "unknown"]
 EXIT_CODES: Mapping[Answer, int] = {"ready": 0, "not ready": 3, "unknown": 4}
 
 SEARCHED = 100_000
-"""If a name matches no opted-in workload, this many recent ledger events are searched for faults on that workload."""
+"""How many recent ledger events to search for a workload name that matches no opted-in workload.
+
+The name is still recognised if these events show that a fault affected the workload.
+"""
 
 NOT_CHECKED = ("whether the workload is healthy now", "faults that start after this check")
 
@@ -109,11 +112,13 @@ def unknown(name: str, why: str) -> Readiness:
 def unresolved_failures(
     ledger: SqlLedger, tests: Sequence[tuple[str, str]], now: datetime, cluster: str
 ) -> list[ReleaseWait]:
-    """Return the unresolved failures of these tests: those not analysed yet, and those whose fault is stuck.
+    """Return the failures of the given tests that still need attention.
 
-    Each test is a ``(monkey, target name)`` pair. If the pair names a target, any failure on that target counts,
-    whichever monkey ran the test. Otherwise, any failure in the monkey's runs counts. Failures outside ``cluster`` (a
-    uid, if one is configured) do not count.
+    A failure needs attention if no user has analysed it yet, or if its fault could not be reverted.
+
+    Each test is a ``(monkey, target name)`` pair. It matches all failures on that target, whichever monkey caused them.
+    If the target name is empty, it matches all of the monkey's failures. If ``cluster`` (a uid) is set, failures in
+    other clusters are ignored.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -182,9 +187,9 @@ def _with_flagger_workloads(groups: Iterable[str]) -> Iterator[str]:
 
 
 def _miswritten(name: str, groups: Iterable[str]) -> str:
-    """Return the workload that a malformed name probably refers to, as ``namespace/name``; empty if there is none.
+    """Guess which workload the user meant by a malformed name. Return ``namespace/name``, or an empty string.
 
-    A name such as ``shop/``, which an unset shell variable can produce, matches any workload in that namespace.
+    For example, an unset shell variable can produce ``shop/``. The guess is then the first workload in ``shop``.
     """
     *words, last = re.split("[ /]", name.lower())
     targets = (each for each in map(_as_target, groups) if each.scope in words)
@@ -192,9 +197,9 @@ def _miswritten(name: str, groups: Iterable[str]) -> str:
 
 
 def _as_target(group: str) -> Target:
-    """Convert a group name such as ``shop/Deployment/web`` to a target.
+    """Parse a workload name of the form ``scope/kind/name``, such as ``shop/Deployment/web``, into a ``Target``.
 
-    On AWS, the scope has two slash-separated parts, and the name may contain slashes too.
+    On AWS, the scope itself contains one slash, and the name may contain more.
     """
     *scope, kind, name = f"{'/' * (2 - group.count('/'))}{group}".split("/", 3)
     short_kind = KINDS_OF_GROUPS.get(kind, kind.lower())
@@ -202,9 +207,9 @@ def _as_target(group: str) -> Target:
 
 
 def _had_fault(ledger: SqlLedger, name: str, cluster: str, after: int) -> bool:
-    """Return True if a fault affected the named workload after the ledger row ``after``.
+    """Return True if the ledger records a fault that affected this workload. Only rows after ``after`` are searched.
 
-    The blast radius is searched too, because a fault on a node affects pods that were never selected.
+    Indirect effects count too: a fault on a node affects the workloads whose pods run on that node.
     """
     # Prefilter on the stored JSON text, so that the database skips most intents and _means checks only the rest.
     end_of_name = json.dumps(re.split("[ /]", name)[-1])[1:-1]

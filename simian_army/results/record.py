@@ -59,9 +59,10 @@ class FaultRecord(Struct):
 
     - ``group``: the target's workload, if any. ``effect``: the latest observation of the fault's effect.
     - ``end``: the event that ended the fault. ``stuck``: the first event that reports the fault as stuck.
-    - ``judged``: the first outcome. ``harm``: a failed outcome that was recorded after a better one.
+    - ``judged``: the first event that records the fault's outcome. ``harm``: a later event that changed the outcome to
+      a failure.
     - ``later``: the event that ended the fault, if the fault ended after its outcome was known.
-    - ``recovery_limit``: the time limit for the affected groups to recover.
+    - ``recovery_limit``: the time limit for the affected workloads to recover.
     - ``report``, ``activity``: for resilience tests, the results so far and the current activity.
     """
 
@@ -103,7 +104,7 @@ class FaultRecord(Struct):
 
     @property
     def judgement(self) -> OutcomeData:
-        """The data of the fault's first outcome; empty if there is none yet."""
+        """The fault's outcome from its first JUDGED event. The fields are empty if there is no outcome yet."""
         return OutcomeData.of(self.judged) if self.judged else OutcomeData()
 
     @property
@@ -141,7 +142,10 @@ class FaultRecord(Struct):
 
     @property
     def steps(self) -> list[tuple[datetime, str]]:
-        """The platform's timestamped actions during the fault; empty if they are unreadable."""
+        """What the platform, such as AWS FIS, did during the fault, as ``(time, description)`` pairs.
+
+        The list is empty if the stored steps cannot be parsed.
+        """
         return list(self.ending.timed_steps)
 
     @property
@@ -177,10 +181,11 @@ class RunRecord(Struct):
     - ``fired``: the data of the run's first event. ``summary``: the data of its last event, including the denials.
     - ``withdrawn``: the name and reason of each fault that was denied just before its injection. ``late_verdicts``: the
       guards' verdicts on those faults.
-    - ``measured``: its steady-state measurements, in the form that ``measurements_in`` reads.
-    - ``unmeasured``: why the clients of some workloads were not measured, although ``traffic`` is enabled.
+    - ``measured``: the raw data of the steady-state measurements. Parse it with ``measurements_in``.
+    - ``unmeasured``: why no test requests were sent to some workloads, even though the ``traffic`` setting is on.
     - ``is_part``: true if the run is part of a game day, and its requests are counted in the game day's steady state.
-    - ``reports``: true if the monkey is read-only. ``findings``: the findings of the monkey or of the immune system.
+    - ``reports``: true if the monkey is read-only. ``findings``: the findings reported by the monkey or by rollout
+      monitoring.
     """
 
     run: str = ""
@@ -222,7 +227,7 @@ class RunRecord(Struct):
 
     @property
     def cut_short(self) -> bool:
-        """True if a fault ended early, or some faults may never have been injected."""
+        """True if a fault ended early, or if the run is not known to have finished injecting its faults."""
         return not self.all_injected or any(fault.early for fault in self.injected)
 
     @property
@@ -296,7 +301,10 @@ class RunRecord(Struct):
 
 
 def read_record(events: Iterable[AuditEvent], *, all_injected: bool = False) -> RunRecord:
-    """Build a run's record from its events. Set ``all_injected`` if the run is known to start no more faults."""
+    """Build a ``RunRecord`` from a run's events.
+
+    Pass ``all_injected=True`` if you know that the run will inject no more faults, even if the events do not show that.
+    """
     record = RunRecord()
     for event in events:
         record.add(event)

@@ -1,6 +1,7 @@
-"""Send a probe's requests during a run.
+"""Send an HTTP probe's requests during a run.
 
-Requests are sent at a high rate after injections and reverts, and once per sample at other times.
+Normally, one request is sent each time the probe is sampled. For a while after each injection or revert, requests are
+sent at a higher rate to catch brief outages.
 """
 
 from __future__ import annotations
@@ -63,7 +64,10 @@ class SendsRequests(Protocol):
     """A steady state that may include HTTP probes."""
 
     def split(self) -> tuple[Measure, Sequence[RequestSource]]:
-        """Return a function that runs all but the HTTP probes, and the request source of each HTTP probe."""
+        """Separate the HTTP probes from the rest, so that their requests can be sent on their own schedule.
+
+        Return a function that runs the remaining probes, and a ``RequestSource`` for each HTTP probe.
+        """
         ...
 
 

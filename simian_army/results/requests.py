@@ -91,10 +91,11 @@ def evidence_text(totals: Sequence[RequestTotals]) -> str:
 
 
 def requests_to(group: str, totals: Iterable[RequestTotals], *, is_alone: bool) -> tuple[int, tuple[str, ...]]:
-    """Return how many requests were sent to a workload, and the names of any configured probes that sent them.
+    """Count the test requests that were sent to a workload, and return ``(count, probe names)``.
 
-    Requests to the workload's own Service take precedence. The workloads behind a configured URL are unknown, so
-    requests to such a URL count only if the run affected no other workload (``is_alone``).
+    If requests were sent to the workload's own Service, only those are counted, and no probes are named. Otherwise,
+    requests from probes with a user-configured URL are counted, but only if the run affected no other workload
+    (``is_alone``), because there is no way to know which workload serves a URL.
     """
     deciding = [each for each in totals if each.unit == "requests" and each.sent and not each.tolerated]
     if own := sum(each.sent for each in deciding if each.group == group):

@@ -58,7 +58,8 @@ class OpenWeakness(Value):
 class WorkloadTests(Struct):
     """The test results of one workload.
 
-    - ``latest``: for each test title, the latest test that passed or failed, or else the latest attempt.
+    - ``latest``: each test's most recent pass or failure, keyed by test title. If a test has neither, this holds the
+      most recent attempt to run it.
     - ``weaknesses``: the weaknesses, including exempt ones, keyed by test title and weakness id.
     - ``last_run``, ``last_revision``: when the workload was last tested and at which revision, regardless of the
       result.

@@ -47,11 +47,11 @@ UNCOMPARED = Reason(Code.TAKEN_OVER, "the process exited during the metric compa
 class MeasuredRun(Struct):
     """A run whose steady state is being measured. Times are monotonic seconds.
 
-    - ``targets``: the targets of the run's faults, by id. ``outcomes``: the JUDGED events that are delayed until the
-      conclusion.
+    - ``targets``: the targets of the run's faults, by id.
+    - ``outcomes``: the faults' JUDGED events, which are not written until it is known whether the steady state held.
     - ``ended``: when the run's last fault ended; None while a fault is active.
-    - ``struck``: when the last one-time fault happened; None if any fault has a duration, in which case ``ended`` is
-      used instead.
+    - ``struck``: when the last fault was injected, if the run has only one-time faults such as evictions; otherwise
+      None. If set, the post-fault measurement is timed from here instead of from ``ended``.
     - ``taken_over``: true if an earlier process measured the first part of the run.
     """
 
@@ -71,12 +71,11 @@ class MeasureContext:
     """The dependencies needed to measure whether a run did harm.
 
     - ``kinds``: the fault kinds by name.
-    - ``recovery_limit``: the time limit for the affected groups to recover.
-    - ``steady_states``: the probe function of each monkey with steady-state probes configured, by monkey name.
-    - ``comparisons``: for each monkey with a judge configured, a function that creates a run's comparison, by monkey
-      name.
-    - ``find_traffic``: takes a fault's target and blast radius, and returns where to send requests or why none can be
-      sent.
+    - ``recovery_limit``: how long the affected workloads may take to recover.
+    - ``steady_states``: maps a monkey's name to the function that runs its steady-state probes, if it has any.
+    - ``comparisons``: maps a monkey's name to a factory for its metric comparison, if it has a judge configured.
+    - ``find_traffic``: given the targets that a fault affects, returns the destinations for test requests, or the
+      reasons why requests cannot be sent.
     """
 
     kinds: FaultKinds
@@ -114,11 +113,13 @@ class RunMeasurements(Struct):
     def begin(
         self, run: Run, target: Target, others: Sequence[Target] = (), group: Sequence[Target] = ()
     ) -> Iterator[str]:
-        """Wrap an injection. Before the first injection of a run, measure the steady state.
+        """Start measuring for a fault. Use this as a context manager around the injection.
 
-        ``others`` is the fault's blast radius, and ``group`` contains the target's peers.
+        Before a run's first fault, it measures the steady state as a baseline. It yields an empty string if the
+        injection may proceed, or else the reason why not.
 
-        Yield why the fault must not be injected, or an empty string if it may be.
+        ``others`` are the targets that the fault affects in addition to ``target``. ``group`` lists the pods or
+        instances of the target's workload.
         """
         measure, compare = self.context.steady_states.get(run.entry), self.context.comparisons.get(run.entry)
         begun, problem = self._runs.get(run.id), NO_REASON
@@ -202,7 +203,7 @@ class RunMeasurements(Struct):
         return UNCOMPARED if JUDGE in probes else NO_REASON
 
     def follow(self, run_id: str, target: Target, happened: float | None = None) -> None:
-        """Keep measuring until some time after the fault on this target has ended.
+        """Register an injected fault, so that its run is measured during the fault and for a while afterwards.
 
         For a one-time fault such as an eviction, ``happened`` is when the fault occurred, in monotonic seconds.
         """
@@ -353,7 +354,11 @@ def _with_conclusion(event: AuditEvent, conclusion: Conclusion) -> AuditEvent:
 
 
 def _with_outcomes(conclusion: Conclusion, outcomes: Sequence[AuditEvent]) -> Conclusion:
-    """Downgrade a ``held`` conclusion if a group did not recover or a fault was inconclusive."""
+    """Combine the steady-state conclusion with the outcomes of the run's faults.
+
+    Even if the probes passed, the conclusion becomes ``broken`` if a fault did harm, as when a workload did not
+    recover. Otherwise, it becomes ``inconclusive`` if a fault was inconclusive.
+    """
     results: Sequence[tuple[str, SteadyStateResult]] = ((BAD, "broken"), (INCONCLUSIVE, "inconclusive"))
     for outcome, result in results:
         details = [data.detail for data in map(OutcomeData.of, outcomes) if data.outcome == outcome]

@@ -37,7 +37,10 @@ class Wait(Value):
 
 
 def running_text(run: RunRecord, now: datetime, zone: tzinfo) -> str:
-    """Describe the run's current activity and its end time; empty if the result is known or overdue."""
+    """Describe what a run is doing now, for example ``held until 14:00:00 CET``.
+
+    Return an empty string if the run has finished, or should have finished by now.
+    """
     wait = current_wait(run, now)
     if wait:
         return wait.text(zone)

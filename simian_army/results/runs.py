@@ -86,7 +86,10 @@ def _untested_result(run: RunRecord) -> Result:
 
 
 def steady_state_result(conclusion: Conclusion | None) -> list[Result]:
-    """Return a list containing the result if the steady state is broken or inconclusive, or else an empty list."""
+    """Convert a broken or inconclusive steady state to a ``Result``, returned as a one-item list.
+
+    The list is empty if the steady state held or was not measured.
+    """
     if conclusion is None or conclusion.result == "held":
         return []
     if conclusion.result == "broken":
@@ -142,7 +145,7 @@ def _with_unmeasured(found: Result, run: RunRecord) -> Result:
 
 
 def _rollout_result(run: RunRecord, rollout: AuditEvent) -> Result:
-    """Return the result of monitoring the steady state after a rollout."""
+    """Return the result of a run that, instead of injecting a fault, checked a workload's health after a rollout."""
     if run.harm:
         checks = (event for event in run.findings if FindingData.of(event).rule == ROLLBACK_CHECK)
         return result(

@@ -2,9 +2,9 @@
 
 A monkey moves up one stage after enough consecutive passing runs, and down one stage after a failure.
 
-A monkey's stage is derived from the ledger without reading all of the monkey's runs. After enough consecutive passes a
-monkey always reaches the last stage, and it stays there until a run fails. So the stage depends only on the runs around
-the last failure, and on those that end after this process first reads the ledger.
+The current stage is computed from the run history in the ledger. Most of that history can be skipped, because a long
+enough streak of passes always leads to the last stage, whatever came before. So it is enough to read the runs around
+the most recent failure, and then to follow new runs as they finish.
 """
 
 from __future__ import annotations
@@ -146,10 +146,11 @@ def run_outcomes(judged: Sequence[AuditEvent], pending: Collection[str]) -> list
 
 
 class StageTracker(Struct):
-    """Computes how many targets a monkey's next run may affect.
+    """Computes how many targets a monkey's next run may affect, based on the results of its earlier runs.
 
-    ``stages`` maps the name of each monkey that uses stages to its stages. ``span`` is the number of ledger rows
-    initially read on each side of the last failed run. Runs outside the cluster ``cluster_uid`` do not count.
+    - ``stages``: the settings for gradually raising the target limit, by monkey name. Other monkeys have no limit.
+    - ``span``: how many ledger rows to read at first, both before and after the monkey's last failure.
+    - ``cluster_uid``: the current cluster. Runs in other clusters are ignored.
     """
 
     ledger: Ledger
@@ -176,9 +177,10 @@ class StageTracker(Struct):
 
 
 class RowRange(Value):
-    """Two ranges of ledger rows: ``after < row <= to`` and ``row > newer``.
+    """The ledger rows that are read to determine a monkey's stage.
 
-    No run failed between the two ranges.
+    They consist of a window around the last failure (``after < row <= to``), and all rows added since the ledger was
+    first read (``row > newer``). The rows in between contain no failed runs.
     """
 
     after: int
@@ -221,9 +223,9 @@ class DecidingRuns(Struct):
         return rows
 
     def _read(self, after: int, to: int | None = None) -> Collection[int]:
-        """Cache all outcomes of each run that has an outcome in this range of rows.
+        """Find the monkey's runs that recorded a fault outcome in this range of ledger rows, and cache their outcomes.
 
-        Return the row numbers of those outcomes.
+        Outcomes of those runs that lie outside the range are cached too. Return the row numbers of all outcomes read.
         """
         outcomes = {event.seq: event for event in self.ledger.outcomes(self.entry, after=after, to=to)}
         self._outcomes |= outcomes

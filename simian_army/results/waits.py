@@ -50,7 +50,8 @@ NEXT_STEPS: dict[State, tuple[str, str]] = {
 class ReleaseWait(Value):
     """A fault that blocks releases of the workloads in ``groups``.
 
-    ``time`` is the fault's deadline, the end of its recovery period, or the time at which it failed.
+    The meaning of ``time`` depends on ``state``. For an active fault, it is the fault's deadline. If recovery has not
+    been observed, it is the deadline for recovery. For a failure, it is when the failure occurred.
     """
 
     state: State
@@ -152,10 +153,10 @@ def _recovering(
 
 
 def _failed(ledger: SqlLedger, now: datetime) -> Iterator[ReleaseWait]:
-    """Yield a release blocker for each failed fault whose run has not been analysed.
+    """Yield a release blocker for each failure that no user has analysed with ``simian analyse`` yet.
 
-    If specific groups crashed or did not recover, the other groups in the blast radius are not blocked. Any other harm,
-    such as a broken steady state, cannot be attributed to one group, so all affected groups are blocked.
+    If specific workloads crashed or did not recover, only they and the targeted workload are blocked. Other failures,
+    such as a failed probe, cannot be traced to one workload, so they block every workload that the fault affected.
     """
     for attempt in ledger.attempts(now):
         if stop := attempt.stopped:

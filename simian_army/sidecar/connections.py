@@ -54,11 +54,11 @@ def _port(address: str) -> int:
 
 
 def find_hanging(folder: Path, ports: Iterable[ProxiedPort], clock: Clock) -> set[str]:
-    """Return the proxies that could hang if a toxic were removed now.
+    """Return the names of the proxies on which toxiproxy could hang if a toxic were removed now.
 
-    These proxies have a client that has disconnected or is not reading the response. A slow reader occasionally looks
-    like such a client, so one check is not enough. A client that disconnected just after receiving its response also
-    counts, because it cannot be distinguished from one that gave up.
+    A proxy is at risk if one of its clients has disconnected or is not reading the response. The connections are
+    checked three times, because a slow reader appears blocked only some of the time. Even a client that disconnected
+    normally after its response counts, because it looks the same as one that gave up.
     """
     hanging = set[str]()
     for number in range(3):

@@ -14,12 +14,12 @@ from simian_army.sidecar.messages import CONFIRMED, ENDING, Measurement, Sidecar
 
 
 class Progress(Value):
-    """State that must survive a container restart.
+    """The sidecar's state, which is saved to a file so that it survives a container restart.
 
     - ``began``: when the sidecar first started, in seconds since the node booted.
     - ``accepted``: how many connections the pod had accepted by then.
-    - ``tested``: true if the pod may receive traffic, because its upstreams are reachable and any measured Service
-      responded.
+    - ``tested``: true once the startup checks have passed, so that the pod may receive traffic. The upstreams must be
+      reachable, and if a Service is being measured, it must respond.
     - ``before``: the response time of the Service or host before the fault; None if it was not measured.
     - ``over``: why the fault is over; empty if it is not.
     """

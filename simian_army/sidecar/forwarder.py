@@ -46,7 +46,10 @@ async def _forward_until_told(spec: SidecarSpec) -> None:
 
 
 async def forward(ports: Sequence[ProxiedPort], upstreams: Upstreams, first_port: int = FIRST_PORT) -> None:
-    """Listen on the ``forwarded_ports``, and forward each connection to its port's upstream. Runs forever."""
+    """Accept toxiproxy's connections and relay them to their upstreams. Runs forever.
+
+    Each entry in ``ports`` gets its own listening port, as assigned by ``forwarded_ports``.
+    """
     async with asyncio.TaskGroup() as group:
         for port, forwarded in zip(ports, forwarded_ports(ports, first_port), strict=True):
             host, _, number = forwarded.upstream.rpartition(":")
@@ -144,7 +147,11 @@ class _Side(asyncio.BufferedProtocol):
 
 
 class _Client(_Side):
-    """The client side of a relay. It acknowledges the sidecar's own requests with the ``PROXIED`` response."""
+    """The client's side of a relayed connection.
+
+    If the client is a sidecar that is measuring response times, it first receives ``100 Proxied``, so that it knows
+    that its request went through a proxy pod.
+    """
 
     is_new = True
 

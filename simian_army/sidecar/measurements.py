@@ -22,7 +22,7 @@ class Requests(Protocol):
 
     - ``before``, ``after``: how many requests to send before and after the fault. ``pause``: the seconds between
       requests during the fault.
-    - ``must_answer``: if True, the pod receives no traffic unless there is a response before the fault.
+    - ``must_answer``: if True, the Service or host must respond before the fault, or this pod will not accept traffic.
     - ``accepted``: how many connections this pod has accepted for these requests.
     """
 
@@ -33,7 +33,11 @@ class Requests(Protocol):
     accepted: int
 
     def send(self) -> bool | None:
-        """Send a request along the same path as the clients' requests; see ``request_timer.Send``."""
+        """Send a request along the same route as real client traffic, and wait for the response.
+
+        Return whether the request went through a proxy pod, or None if that is unknown. ``request_timer.Send`` lists
+        the errors.
+        """
         ...
 
     def send_past(self) -> bool | None:
@@ -66,10 +70,10 @@ class Measurements:
         return self._requests.accepted if self._requests else 0
 
     def measure_before(self) -> None:
-        """Take the baseline measurement, and wait for it to finish.
+        """Measure the normal response time before the fault starts. Blocks until the measurement is complete.
 
-        The requests bypass the Service, because if this pod is a replacement for an earlier proxy pod, the Service
-        already points to the proxy pods.
+        The requests go directly to the upstream. The Service itself may already route to proxy pods, which happens if
+        this pod is replacing an earlier one.
 
         Raises:
             OSError: the Service did not respond at all.
@@ -90,9 +94,10 @@ class Measurements:
         return self._during_timer.result() if self._during_timer else None
 
     def measure_during(self, *, in_use: bool) -> None:
-        """Send a request in the background if one is due.
+        """Measure the response time during the fault by sending a request in the background, if one is due.
 
-        The measurement restarts once the pod is ``in_use``, which is when clients start to reach the proxy pods.
+        ``in_use`` means that client traffic has started to reach the proxy pods. When it first becomes true, the
+        earlier results are discarded.
         """
         now = self._clock.monotonic()
         if self._requests is None or self.before is None or now < self._next_request:

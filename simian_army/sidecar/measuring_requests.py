@@ -93,9 +93,9 @@ def _tls() -> ssl.SSLContext:
 
 
 def _past_service(spec: SidecarSpec, request: ServiceRequest) -> ServiceRequest:
-    """Return a copy of the request, addressed directly to the upstream that has the same port.
+    """Return a copy of the request that bypasses the Service and goes directly to the upstream.
 
-    If there is no such upstream, return the request unchanged.
+    The upstream is chosen by port number. If none matches the request's port, the request is returned unchanged.
     """
     for port in spec.ports:
         host, _, number = port.upstream.rpartition(":")
@@ -105,7 +105,9 @@ def _past_service(spec: SidecarSpec, request: ServiceRequest) -> ServiceRequest:
 
 
 class HostGreetings:
-    """Times an external host's first response (see ``Greeting``), with or without going through this pod's toxiproxy.
+    """Measures how long an external host takes to send its first bytes on a new connection.
+
+    ``send`` connects through this pod's toxiproxy, and ``send_past`` bypasses toxiproxy.
 
     These connections always go through the forwarder, which blocks addresses inside the cluster. ``accepted`` counts
     the connections that toxiproxy and the forwarder have accepted for these measurements.

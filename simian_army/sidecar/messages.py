@@ -41,10 +41,11 @@ Its value is a timestamp, which is never compared with a clock: only the change 
 """
 
 ENDING = "simian-army/ending"
-"""The annotation that ends the fault.
+"""The pod annotation with which the agent instructs the sidecar to end the fault.
 
-The agent sets it to the current time after it restores the Service, or after another writer overwrites its change.
-Clients of an external host may keep connecting until their cached DNS records expire.
+The agent sets it to the current time once the Service no longer routes to the proxy pods, either because the agent
+restored the Service or because another user or controller overwrote it. Clients of an external host may keep connecting
+until their cached DNS records expire.
 """
 
 
@@ -52,9 +53,9 @@ MEASURING = b"\r\nUser-Agent: simian-army\r\n"
 """The header that identifies a sidecar's measuring request. No other request contains it."""
 
 PROXIED = b"HTTP/1.1 100 Proxied\r\n\r\n"
-"""The interim response that a forwarder sends to a measuring request, to show that it reached a proxy pod.
+"""An interim HTTP response that lets a sidecar detect that its test request went through a proxy pod.
 
-The Service's own response follows.
+The forwarder in that pod sends it ahead of the Service's real response.
 """
 
 
@@ -77,7 +78,7 @@ class ServiceRequest(Value):
 
 
 class Greeting(Value):
-    """Measures an external host's response time, from sending ``data`` to the first byte of the response.
+    """The settings for timing an external host: the sidecar sends ``data`` and waits for the first byte in response.
 
     ``port`` is one of the proxied ports. ``data`` is empty for protocols in which the server sends the first message.
     """

@@ -47,9 +47,9 @@ class Route(TypedDict):
 
 
 class Spec(TypedDict):
-    """The requests to send. ``request`` holds the HTTP request line and headers.
+    """The sidecar's configuration: how to send requests to the application, and which dependency ports to proxy.
 
-    If ``request`` is empty, the sidecar only opens connections.
+    ``request`` holds the HTTP request line and headers. If it is empty, the sidecar only opens connections.
     """
 
     port: int

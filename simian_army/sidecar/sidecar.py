@@ -1,6 +1,7 @@
 """The sidecar's control loop, which runs several times a second.
 
-Each step reconciles the actual state with the desired state, so it does not matter which container was restarted.
+Each iteration reconciles the actual state with the desired state, so the pod recovers if any of its containers
+restarts.
 """
 
 from __future__ import annotations
@@ -158,7 +159,11 @@ class Sidecar:
         self._locations.ready.touch()
 
     def _end_toxics(self) -> None:
-        """Disable the toxics. If clients may still connect, use a method that cannot make toxiproxy hang."""
+        """Disable the toxics, so that traffic flows normally again.
+
+        Removing a toxic can make toxiproxy hang. So while clients may still connect, short delays are set to zero
+        instead, and proxies that are at risk of hanging are deleted, to be recreated without toxics.
+        """
         toxics = read_toxics(self._api)
         if self._is_bypassed:
             remove_toxics(self._api, toxics)

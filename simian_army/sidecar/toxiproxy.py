@@ -104,12 +104,15 @@ def read_toxics(api: ToxiproxyApi) -> list[Toxic]:
 
 
 def zero_short_delay(api: ToxiproxyApi, toxic: Toxic) -> bool:
-    """Set a short latency toxic to 0 ms, and return whether that worked. Data that is already delayed still waits.
+    """Disable a latency toxic of up to 5 seconds by setting its delay to zero. Return whether that worked.
 
-    A client can block a removal or a valid update, because toxiproxy then waits on every connection. A client cannot
-    block this update, because the update is deliberately invalid: toxiproxy applies its attributes but rejects its
-    ``toxicity`` value, and so leaves the connections alone. That behaviour is undocumented, so the result is read back.
-    Other toxics cannot be ended this way: raising the bandwidth would crash toxiproxy.
+    Normally, toxiproxy waits for every connection when a toxic is updated or removed, so one stalled client can block
+    it. To avoid that, this sends an update with a deliberately invalid ``toxicity``. toxiproxy applies the new delay,
+    then rejects the request before it touches any connection. This behaviour is undocumented, so the toxic is read back
+    to verify the change.
+
+    Data that is already being delayed is not released early. The workaround is only for latency toxics: raising a
+    bandwidth limit this way would crash toxiproxy.
 
     Raises:
         OSError: see ``ToxiproxyApi.call``.

@@ -66,7 +66,8 @@ class CloudWorld:
     Requires the ``demo`` extra (moto). Only one instance can exist in a process at a time.
 
     The target kinds are ``instance``, ``asg``, ``member`` (an instance in an Auto Scaling Group) and those in
-    ``aws_samples``. If ``role`` is set, faults can create schedules that restart stopped instances.
+    ``aws_samples``. ``role`` is an optional IAM role that lets a fault schedule the restart of an instance that it
+    stops.
     """
 
     fleet, key = "conformance", b"a key that only tests have"
@@ -109,7 +110,10 @@ class CloudWorld:
         return target
 
     def samples(self, kind: str) -> Samples:
-        """Return the resource factory for a kind in ``SAMPLES``, and include that kind in ``look`` and ``marks``."""
+        """Return the helper that creates sample resources of this kind, which must be a key of ``SAMPLES``.
+
+        From then on, ``look`` and ``marks`` also report resources of this kind.
+        """
         return self._samples.setdefault(kind, SAMPLES[kind](self._client, self._server))
 
     def look(self) -> Json:
@@ -137,7 +141,7 @@ class CloudWorld:
         return sum(write.code < 300 for write in self._server.writes)
 
     def asked(self) -> list[tuple[str, ...]]:
-        """Return the IAM actions that each request requires, such as ``ec2:StopInstances``."""
+        """Return the IAM actions, such as ``ec2:StopInstances``, that were needed for the requests made so far."""
         actions = [f"{_IN_IAM.get(asked.service, asked.service)}:{asked.action}" for asked in self._server.asked]
         return [(request,) for name in actions for request in (name, *_ALSO_NEEDED.get(name, ()))]
 
@@ -151,7 +155,11 @@ class CloudWorld:
         return list(replace_value(self._aws, settings=replace(self._aws.settings, marked=tuple(kinds))).marked())
 
     def change(self, target: Target, before: Json) -> None:
-        """Simulate a concurrent writer: add a tag, and start the instance or resume the group's suspended process."""
+        """Simulate another user who modifies the target during a fault.
+
+        This adds a tag and manually undoes the fault, for example by starting a stopped instance or by resuming a
+        suspended Auto Scaling process.
+        """
         del before
         if samples := self._made_by.get(target.id):
             samples.change(target)
@@ -201,7 +209,7 @@ class CloudWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Yield two connections: one with another account's credentials, and one configured for another region."""
+        """Yield connections to another AWS account and another region, for testing reverts in the wrong location."""
         del target  # both places are empty
         aws = self._aws
         settings = replace(aws.settings, regions=(_OTHER_REGION,))

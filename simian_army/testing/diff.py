@@ -27,8 +27,9 @@ def changed_paths(old: Json, new: Json) -> list[Path]:
 def revert_errors(before: Json, injected: Json, changed: Json, after: Json) -> list[str]:
     """Describe each field that has the wrong value after a revert.
 
-    The snapshots are taken before the fault, while it is active, after another writer's changes, and after the revert.
-    A field that the other writer changed must keep its new value; every other field must have its original value.
+    The arguments are snapshots in chronological order: before the fault, after the injection, after another writer made
+    changes, and after the revert. A field that the other writer changed must keep its new value; every other field must
+    have its original value.
     """
     old, held, foreign, now = map(_present_fields, (before, injected, changed, after))
     errors = []
@@ -103,7 +104,10 @@ def _foreign_item(item: Any) -> Any:
 
 
 def json_error(name: str, value: object) -> str:
-    """Return an error message unless ``value`` is a JSON object that survives a round trip unchanged."""
+    """Check that ``value`` is a JSON object that is unchanged after being serialized and parsed again.
+
+    Return an error message, or an empty string if the check passes.
+    """
     if _reads_back(value):
         return ""
     return f"{name} {value!r} does not survive a JSON round trip; it must be {_JSON_TYPES}"

@@ -1,4 +1,4 @@
-"""Fakes for tests that need no server: a manually advanced clock, and a Kubernetes port with a single object."""
+"""Fakes for tests that need no server: a manually advanced clock, and a Kubernetes client that holds one object."""
 
 from __future__ import annotations
 

@@ -67,7 +67,7 @@ class KubernetesWorld:
         self._objects_of: dict[str, list[dict[str, Any]]] = {}
 
     def port(self) -> Any:
-        """Return a new connection. It uses ``ran`` to simulate running commands in containers."""
+        """Return a new connection to the embedded cluster. Its ``exec`` calls are simulated by the ``ran`` method."""
         return _PortWithExec(self._connect(), self)
 
     def target(self, kind: str) -> Target:
@@ -88,7 +88,10 @@ class KubernetesWorld:
         return target
 
     def look(self) -> Json:
-        """Return a snapshot of all objects, except controller-owned objects that are not targets."""
+        """Return a snapshot of the cluster's objects, keyed by name.
+
+        Objects that a controller owns, such as ReplicaSets and pods, are included only if they are test targets.
+        """
         objects = [obj for obj in self._all_objects() if not leaving(obj)]
         objects = [obj for obj in objects if controller_of(obj) is None or uid_of(obj) in self._objects_of]
         return {_object_name(obj): _without_server_fields(obj) for obj in objects}
@@ -279,10 +282,10 @@ def _marked_name(obj: dict[str, Any]) -> str:
 
 
 def _without_server_fields(obj: Json) -> dict[str, Any]:
-    """Return the object without its marks, its status, or the metadata added by the server and controllers.
+    """Prepare an object for comparison by removing its status, its fault marks and any cluster-generated metadata.
 
-    The human-readable annotation that accompanies a mark is stripped only together with the mark, so an annotation that
-    was left behind shows up as a difference.
+    A fault mark comes with a human-readable annotation, which is removed here only if the mark is present. That way,
+    the comparison catches a revert that removes the mark but forgets the annotation.
     """
     metadata = {key: value for key, value in obj["metadata"].items() if key not in _SERVER_FIELDS}
     annotations = (marks.ANNOTATION, *_CONTROLLER_ANNOTATIONS, *((marks.ABOUT,) if marks.is_marked(obj) else ()))

@@ -131,7 +131,7 @@ class FaultHarness(RenamedValue):
     def written(self, fault: Fault) -> Fault:
         """Return the fault as another process would read it from the ledger.
 
-        The copy has been through a JSON round trip, and its target has no labels or facts.
+        The copy has been through a JSON round trip, which drops ``Target.labels`` and ``Target.facts``.
         """
         text = json.dumps(fault_json(fault, self.clock.now() + fault.hold), allow_nan=False)
         return fault_of_json(fault.target.id, json.loads(text))[0]

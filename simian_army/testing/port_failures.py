@@ -31,7 +31,10 @@ class TooManyCalls(BaseException):
 
 
 class Failure(StrEnum):
-    """The failure to simulate at the chosen call. In messages, the value follows a phrase such as "call 2"."""
+    """The ways in which a call to the platform can be made to fail.
+
+    Each value is a fragment of an error message, as in "call 2 failed to reach the platform".
+    """
 
     NONE = "none"
     PROCESS_DIES = "was followed by a process crash"
@@ -42,10 +45,11 @@ class Failure(StrEnum):
 
 @dataclass
 class CallWatcher:
-    """Records the calls to the ports that it wraps, and makes call number ``at`` (zero-based) fail with ``failure``.
+    """Records a fault kind's calls to the platform, and can make one of them fail.
 
-    ``count_writes`` returns the number of writes that the platform has performed. ``calls`` lists the name of every
-    call.
+    - ``failure``: the failure to simulate. ``at``: the zero-based index of the call that fails.
+    - ``count_writes``: a function that returns how many writes the platform has performed.
+    - ``calls``: the names of the methods called so far.
     """
 
     count_writes: Callable[[], int]

@@ -18,10 +18,13 @@ from simian_army.embedded.kube.server import KubeServer
 from simian_army.embedded.kube.store import Key
 
 SPEED = 50.0
-"""How many times faster than real time the controllers run. A pod stops in a third of a simulated second."""
+"""How many times faster than real time the simulated controllers run.
+
+This shortens waits such as pod termination, which takes a third of a second at normal speed.
+"""
 
 SETTLE_TIME = 10 * SPEED
-"""Ten real seconds, expressed in simulated seconds."""
+"""How long to wait for the simulated controllers to settle, in simulated seconds. This is ten real seconds."""
 
 _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 
@@ -73,9 +76,9 @@ class RecordingServer(KubeServer):
 
 
 def restart_containers(pod: dict[str, Any], names: Sequence[str] = ()) -> dict[str, Any]:
-    """Return the pod as it would be after the named containers restart with the images in its spec.
+    """Simulate a restart of the named containers (all of them by default), and return the updated pod.
 
-    By default, all containers restart.
+    In each container's status, ``restartCount`` is incremented and the image is updated to match the pod's spec.
     """
     status, images = pod.get("status") or {}, _images(pod)
     statuses = [

@@ -113,7 +113,7 @@ class LinkWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Start a second server with a proxy of the same name."""
+        """Yield a connection to a second toxiproxy server, which has a proxy with the same name as ``target``."""
         with closing(LinkWorld()) as other:
             other.add_proxy(target.name)
             yield [OtherPlace("another server", other.port(), other.writes)]

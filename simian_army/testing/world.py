@@ -11,10 +11,11 @@ from simian_army.core.values import Value
 
 
 class World(Protocol):
-    """A disposable platform for testing one fault kind.
+    """A disposable test environment, such as a simulated cluster, in which one fault kind is tested.
 
-    Marks are signed with ``fleet`` and ``key``. The fault kind acts through ``port``. All other methods act as an
-    administrator, so their requests do not appear in ``writes`` or ``asked``.
+    The fault kind under test uses the connection that ``port`` returns, and ``writes`` and ``asked`` report only that
+    connection's requests. The other methods let the test set up and inspect the environment as an administrator.
+    ``fleet`` and ``key`` are the fleet name and the key for signing the marks that faults leave on their targets.
     """
 
     @property

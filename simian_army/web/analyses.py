@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from simian_army.judge.model import Verdict
 
 MAX_ANALYSES = 1000
-"""The number of rollouts that each comparison tracks. The least recently polled one is forgotten first."""
+"""The maximum number of rollouts to track per comparison. Beyond that, the least recently polled one is dropped."""
 
 WARN_EVERY = 600.0
 """Seconds between warnings about a step that is still inconclusive."""
@@ -46,10 +46,10 @@ class Analyses(Struct):
     _current: dict[Hashable, Analysis] = field(default_factory=dict)
 
     def poll(self, rollout: Hashable, now: float, *, revision: str | None = None, step: str | None = None) -> Analysis:
-        """Return a rollout's analysis. If the previous attempt or step has ended, start a new one first.
+        """Return the state of a rollout's current attempt, starting a new attempt or step if the last one has ended.
 
-        Set ``revision`` if successive revisions share a release name, so that samples from an earlier revision never
-        count. Set ``step`` if a passing verdict advances the rollout to its next step.
+        Pass ``revision`` if the rollout tool reuses one release name for every revision, as Flagger does. This excludes
+        samples from earlier revisions. Pass ``step`` if the tool moves to the next step after a passing verdict.
         """
         # Removing and reinserting the entry keeps the dict in least-recently-used order.
         analysis = self._current.pop(rollout, None)

@@ -60,9 +60,9 @@ _read_flagger_call = msgspec.json.Decoder(_FlaggerCall).decode
 
 
 class AskedComparison(Struct):
-    """Handles the HTTP requests for one comparison. Use it only from the server's thread.
+    """Handles the HTTP requests for one configured release comparison. Use it only from the server's thread.
 
-    ``secret`` grants access to this comparison, and may be empty.
+    ``secret`` is an optional credential that gives a caller access to this comparison alone.
     """
 
     comparison: NamedComparison
@@ -77,7 +77,7 @@ class AskedComparison(Struct):
         return self.comparison.settings.clock.now().timestamp()
 
     def request(self, releases: Releases, namespace: str) -> ComparisonRequest:
-        """Build the request to compare these releases. The namespace is dropped unless the queries use it.
+        """Build a request to compare two releases. ``namespace`` is ignored unless the metric queries refer to it.
 
         Raises:
             HTTPException: the queries need a namespace, and it is missing or invalid.
@@ -90,7 +90,9 @@ class AskedComparison(Struct):
         return ComparisonRequest(releases, namespace)
 
     async def compare(self, request: ComparisonRequest, within: str, analysis: Analysis | None) -> Compared:
-        """Compare the releases within the comparison's timeout, or within the caller's timeout if that is shorter.
+        """Compare the new release with the old one.
+
+        ``within`` is the caller's timeout. It applies only if it is shorter than the configured timeout.
 
         Raises:
             HTTPException: the timeout is invalid, or too many requests are in progress.

@@ -1,6 +1,6 @@
-"""Serve Starlette routes with uvicorn in a thread.
+"""Serve Starlette routes with uvicorn in a background thread.
 
-No matter how many clients are slow or idle, they never starve the other clients.
+Connection limits and timeouts prevent slow or idle clients from locking out other clients.
 """
 
 from __future__ import annotations
@@ -37,7 +37,10 @@ SEND_WITHIN = 6.0
 """The time limit in seconds for a client to send its headers. The same limit then applies to the body."""
 
 HEADERS = [("Connection", "close"), ("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff")]
-"""Sent with every response. One request per connection keeps the limits above simple."""
+"""The headers sent with every response.
+
+Keep-alive is disabled, because size and time limits are simpler to enforce with one request per connection.
+"""
 
 
 class Limits(Value):

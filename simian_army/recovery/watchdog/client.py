@@ -79,9 +79,10 @@ class WatchdogClient:
             raise
 
     def take_over(self, held: HeldFault) -> None:
-        """Take over a fault that an earlier process injected, without waiting for the watchdog.
+        """Ensure that the watchdog has a record of a fault that an earlier process injected.
 
-        If no watchdog starts, ``problem`` eventually reports the failure, and the agent reverts the fault.
+        This does not wait for an acknowledgement. If the watchdog fails to start, ``problem`` reports that later, and
+        the agent then reverts the fault.
         """
         if not self._thread:
             self.start()
@@ -98,7 +99,10 @@ class WatchdogClient:
             self.records.delete(record_name(held.run.id, held.fault.target.id))
 
     def problem(self) -> str:
-        """Return why the watchdog is currently unreliable; empty if it is healthy or there has been no fault yet."""
+        """Describe what is wrong with the watchdog, such as a missing heartbeat.
+
+        Return an empty string if the watchdog is healthy, or if this client has not started monitoring it yet.
+        """
         if not self._thread:
             return ""
         if self._error:
@@ -118,7 +122,10 @@ class WatchdogClient:
         self._thread.start()
 
     def stop(self) -> None:
-        """Notify the watchdog of a clean shutdown. The watchdog then stops too, unless records remain."""
+        """Notify the watchdog that the agent is shutting down cleanly.
+
+        The watchdog can then exit too, once no fault records are left.
+        """
         self._stop.set()
         if self._thread:
             self._thread.join()

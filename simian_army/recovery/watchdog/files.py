@@ -15,7 +15,7 @@ from simian_army.core.files import replace_file
 from simian_army.recovery.watchdog.store import RecordsError, Role, StoredRecord
 
 RECORD, ACKNOWLEDGED, REVERTED, FAILED = ".json", ".seen", ".ended", ".failed"
-"""The suffixes of a record's files. They are persisted, so they must not change."""
+"""The file name suffixes for a fault's record and its status files. Do not change them: existing files use them."""
 
 FileVersion: TypeAlias = tuple[int, int]
 """Identifies a version of a file by its inode and its modification time in nanoseconds."""

@@ -88,7 +88,9 @@ class HeartbeatReader(Struct):
 
 
 def latest_heartbeat(records: RecordStore) -> datetime | None:
-    """Return the time of the agent's or watchdog's latest heartbeat, used to detect a clock that was set back.
+    """Return the time of the latest heartbeat from the agent or the watchdog, or None if there is none.
+
+    Callers compare it with the current time to detect that the system clock was set back.
 
     Raises:
         RecordsError: the heartbeats cannot be read.

@@ -79,11 +79,13 @@ def _mac(key: bytes, body: Mapping[str, Any]) -> str:
 
 
 class CheckedRecord(Value):
-    """A stored record whose signature has been checked.
+    """A watchdog record, together with the result of verifying its signature.
 
-    ``held`` is the parsed record, or None if the signature is invalid or the record was renamed. ``revert_proof`` is
-    the watchdog's evidence that it reverted the fault, or empty; ``failure`` is why the watchdog's last revert attempt
-    failed. These last two fields are not signed.
+    - ``held``: the fault that the record describes; None if the signature is invalid or the record was renamed.
+    - ``revert_proof``: the watchdog's evidence that it reverted the fault; empty if it has not.
+    - ``failure``: why the watchdog's last revert attempt failed.
+
+    The signature does not cover ``revert_proof`` or ``failure``.
     """
 
     name: str

@@ -47,11 +47,12 @@ log = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class WatchedFault:
-    """A fault that this watchdog will revert. All times are monotonic seconds.
+    """A fault that this watchdog will revert, with its retry state. All times are monotonic seconds.
 
-    ``tries`` counts unsuccessful revert attempts. ``failures`` counts only those that failed outright, not those that
-    found the revert still in progress. ``alone`` is true if the fault must be reverted individually, because a batch
-    revert failed. ``stored_failure`` is the failure that is saved in the fault's record.
+    - ``tries``: the number of revert attempts that failed or found the revert still in progress.
+    - ``failures``: the number of attempts that failed.
+    - ``alone``: true if a batch revert failed, so this fault must be reverted individually.
+    - ``stored_failure``: the failure that was last saved to the fault's record.
     """
 
     held: HeldFault
@@ -167,10 +168,11 @@ class WatchdogService:
             self.records.acknowledge(stored.name)
 
     def _seconds_left(self, record: Record, *, acknowledged: bool) -> float:
-        """Return the seconds until the deadline, capped at the fault's duration in case the wall clock is wrong.
+        """Return how many seconds remain until a fault must be reverted, allowing for a wrong system clock.
 
-        If the record is already ``acknowledged``, its fault was injected before this process started. The clock may
-        have been set back since then, in which case the latest heartbeat is a better estimate of the current time.
+        The result never exceeds the fault's duration. ``acknowledged`` means that an earlier watchdog process already
+        saw the record. The clock may have been set back since then, so if the last heartbeat from before the restart
+        lies in the future, it is used as the current time.
         """
         hold, now = record.fault.hold, self.clock.now()
         if acknowledged:

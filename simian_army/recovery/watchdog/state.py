@@ -18,11 +18,14 @@ from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords
 
 
 class WatchdogState(Value):
-    """The watchdog's records of active faults, by run and target id.
+    """A snapshot of the watchdog's health and of the faults that it has on record.
 
-    ``place`` is where the records are stored, and ``error`` is why they cannot be read, or empty. ``seen`` is the
-    watchdog's last heartbeat, and ``runs`` is true if the watchdog appears to be running. ``foreign`` counts the
-    records that are not signed with this fleet's key.
+    - ``records``: the fault records, keyed by run id and target id.
+    - ``place``: where the records are stored.
+    - ``error``: why the records could not be read; empty if they were read.
+    - ``seen``: the time of the watchdog's last heartbeat.
+    - ``runs``: true if the watchdog appears to be running.
+    - ``foreign``: the number of records that are not signed with this fleet's key.
     """
 
     records: Mapping[tuple[str, str], CheckedRecord]
@@ -113,7 +116,10 @@ class KnownFault(Value):
         return self.failure.reason.text if self.failure else ""
 
     def repair(self, failure: RevertFailure | None) -> tuple[str, str]:
-        """Return an instruction and a command to repair a failed revert; both are empty if no repair is known."""
+        """Suggest how the user can fix a failed revert, as ``(instruction, command)``.
+
+        Both strings are empty if there is no known fix.
+        """
         return failure.repair(self.kubernetes_kind, self.scope, self.name) if failure else ("", "")
 
     def is_overdue(self, now: datetime) -> bool:

@@ -13,7 +13,7 @@ from simian_army.core.errors import SimianError
 from simian_army.core.values import Value
 
 Role: TypeAlias = Literal["agent", "undertaker"]
-"""The process that writes a heartbeat. ``undertaker`` is the stored name of the watchdog."""
+"""The process that writes a heartbeat: the agent, or the watchdog, which is called ``undertaker`` in stored data."""
 
 
 class RecordsError(SimianError):

@@ -1,4 +1,7 @@
-"""Compute the file path of each finding for GitHub and GitLab, and its line fingerprint for GitHub."""
+"""Compute the file paths and line fingerprints that link findings to source code.
+
+GitHub uses both, and GitLab uses only the paths.
+"""
 
 from __future__ import annotations
 
@@ -26,11 +29,11 @@ def path_in_repository(file: str) -> str:
 
 
 def hash_lines(text: str, lines: Collection[int]) -> Mapping[int, str]:
-    """Return the fingerprint of each of these lines, which GitHub uses to track a finding when other lines change.
+    """Return a fingerprint for each line number in ``lines``. GitHub uses it to track a finding as the file changes.
 
     The algorithm must match that of the ``upload-sarif`` action, which warns if a fingerprint differs from its own. The
-    fingerprint is a polynomial hash of the next 100 characters, ignoring spaces and tabs, followed by the number of
-    times that hash has occurred so far.
+    fingerprint is a polynomial hash of 100 characters from the start of the line, ignoring spaces and tabs, followed by
+    the number of times that hash has occurred so far.
     """
     dense = _INDENT.sub("", text.replace("\r\n", "\n").replace("\r", "\n")) + END_OF_FILE
     units = array("H", dense.encode("utf-16-le", "surrogatepass") + bytes(2 * WINDOW))

@@ -61,9 +61,9 @@ def _results(findings: Sequence[Finding]) -> Iterator[Mapping[str, Any]]:
 
 
 def _result(findings: Sequence[Finding], location: Mapping[str, Any] = NOTHING) -> Mapping[str, Any]:
-    """Return the SARIF result for one location.
+    """Merge findings that share a rule and a location into one SARIF result.
 
-    Commands are kept out of the message, because SARIF would require their braces to be escaped.
+    The suggested fix commands go into ``properties``, because their braces would have to be escaped in the message.
     """
     first = findings[0]
     names = dict.fromkeys(printable(finding.target) for finding in findings)

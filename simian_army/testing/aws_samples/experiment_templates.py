@@ -21,7 +21,7 @@ _TAGS = [{"Key": key, "Value": value} for key, value in _OPT_IN.items()]
 
 
 def arn(service: str, resource: str) -> str:
-    """Return the ARN of a resource in the embedded AWS."""
+    """Return the ARN of a resource in the mock AWS account."""
     return f"arn:aws:{service}:{'' if service == 'iam' else REGION}:{ACCOUNT}:{resource}"
 
 
@@ -47,9 +47,10 @@ class ExperimentTemplates(Samples):
         return {"pause": step("ebs:pause-volume-io", fis.VOLUME, named, duration="PT10S")}
 
     def create(self, tags: Mapping[str, str], steps: Mapping[str, tuple[Json, Json]], **more: Any) -> str:
-        """Create a template from these ``(action, target)`` pairs and return its ID.
+        """Create an FIS experiment template and return its ID.
 
-        Each target is named after its action. If a target is empty, its action gets no target.
+        ``steps`` maps a name to an ``(action, target)`` pair, and the template uses that name for both. For an action
+        that needs no target, pass an empty target.
         """
         metric = {"Namespace": "Shop", "MetricName": "Errors", "Statistic": "Sum", "Period": 60, "EvaluationPeriods": 1}
         self.client("cloudwatch").put_metric_alarm(
@@ -94,7 +95,10 @@ class ExperimentTemplates(Samples):
 
 
 class WideExperimentTemplates(ExperimentTemplates):
-    """Sample FIS templates that target many resource types, to exercise every check that makes extra API requests."""
+    """Sample FIS templates that target many types of resource.
+
+    Checking a template requires extra API requests for some resource types, and these samples trigger all of them.
+    """
 
     def steps(self, name: str) -> Mapping[str, tuple[Json, Json]]:
         ec2 = self.client("ec2")

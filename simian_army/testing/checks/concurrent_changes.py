@@ -67,7 +67,10 @@ def check_mark_forged(harness: FaultHarness) -> None:
 
 
 def _expect_marks_kept(harness: FaultHarness) -> None:
-    """Check that injecting into a target that already has a foreign mark either fails or preserves that mark."""
+    """Check that ``inject`` does not overwrite a mark that another run left on the target.
+
+    It may raise an error without changing anything, or inject the fault and leave the existing mark in place.
+    """
     fault = harness.fault()
     harness.world.forge(fault.target, _forge(replace(harness.mark(fault), undo={"stranger": 1})))
     before, marks = harness.world.look(), list(harness.world.marks())
@@ -98,7 +101,7 @@ def _inject(harness: FaultHarness) -> _Held:
 
 
 def _revert(harness: FaultHarness, held: _Held, event: str, *, unmarked: bool = True) -> Evidence:
-    """Revert the fault, and check that only its own changes are undone.
+    """Revert the fault, and check that the revert undoes the fault's changes but preserves those of other writers.
 
     ``event`` describes what happened before the revert, for error messages. If ``unmarked`` is true, also check that
     the mark is gone.

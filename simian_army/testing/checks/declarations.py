@@ -16,7 +16,10 @@ Permission: TypeAlias = tuple[str, ...]
 
 _KIND_NAME = re.compile(r"[a-z0-9]+(-[a-z0-9]+)*")
 _PERMISSION_LENGTHS = {"kubernetes": 4, "aws": 1}
-"""The number of fields in a permission, by platform."""
+"""The expected length of each tuple in a fault kind's ``permissions``, by platform.
+
+Kubernetes uses ``(verb, group, resource, subresource)``, and AWS uses a single IAM action.
+"""
 
 
 def check_docstring(harness: FaultHarness) -> None:
@@ -120,9 +123,9 @@ def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark
 
 
 def _revert(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
-    """Revert the fault and return the index in ``world.asked()`` of the revert's first request.
+    """Revert the fault, and return how many entries the request log, ``world.asked()``, had before the revert.
 
-    The three ``_revert_*`` functions below also return this index.
+    The caller uses this number to pick out the revert's own requests. The ``_revert_*`` variants below return it too.
     """
     del before
     revert_begins = len(harness.world.asked())

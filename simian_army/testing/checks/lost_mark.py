@@ -1,6 +1,7 @@
-"""Warn about a revert that reports success only because the fault mark was removed from the target.
+"""Check that a revert does not assume that a fault is gone just because its mark was removed from the target.
 
-This is only a warning, because plug-ins based on an earlier version of ``examples/cut`` have this bug.
+A violation produces a warning rather than a failure, because plug-ins copied from an earlier version of
+``examples/cut`` have this bug.
 """
 
 from __future__ import annotations
