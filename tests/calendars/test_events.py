@@ -139,10 +139,10 @@ WRONG_FILES = {
     ),
     "ends before it starts": (ics("DTSTART:20260304T090000\nDTEND:20260304T080000"), "ends before it starts"),
     "a wrong start": (ics("DTSTART:2026-04-01\nDURATION:PT1H"), "an event has an invalid DTSTART"),
-    "too frequent": (ics("DTSTART:20260401T090000Z\nDURATION:PT1S\nRRULE:FREQ=SECONDLY"), "repeat too often"),
+    "too frequent": (ics("DTSTART:20260401T090000Z\nDURATION:PT1S\nRRULE:FREQ=SECONDLY"), "have too many occurrences"),
     "too sparse for its count": (
         ics("DTSTART:20200401T090000Z\nRRULE:FREQ=SECONDLY;BYHOUR=9;BYMINUTE=0;BYSECOND=0;COUNT=5000"),
-        "repeat too often",
+        "have too many occurrences",
     ),
     "only free and busy times": (ics(FREEZE).replace(b"VEVENT", b"VFREEBUSY"), "VFREEBUSY"),
     "too many events": (ics(*["DTSTART:20260401T090000Z"] * 5001), "5001 events"),

@@ -72,10 +72,8 @@ def test_a_calendar_is_read_again_when_it_is_due_and_counts_until_it_is_stale() 
     clock.wall -= timedelta(hours=2)  # a wall clock that is set back makes no copy younger
     with pytest.raises(CalendarError) as caught:
         feed.covers(NOW, BERLIN)
-    assert str(caught.value).startswith("ical freeze.ics: the server returned 503; the last copy is ")
-    assert str(caught.value).endswith(
-        " old, but a copy is only valid for 1 h; no faults start until the calendar can be read"
-    )
+    assert str(caught.value).startswith("ical freeze.ics: the server returned 503; the cached copy has expired")
+    assert str(caught.value).endswith("(1 h 1 s old, maximum 1 h); faults are blocked until the calendar can be read")
     source.error = None
     with pytest.raises(CalendarError):
         feed.covers(NOW, BERLIN)  # after a failure it is not read again at once
@@ -161,7 +159,7 @@ def test_a_slow_server_is_waited_for_once(monkeypatch: pytest.MonkeyPatch) -> No
     feed = calendar(lambda: source() if go.wait(60) else b"", clock)
     for _ in range(2):
         with pytest.raises(
-            CalendarError, match="no response within 0.3 s; no faults start until the calendar can be read"
+            CalendarError, match="no response within 0.3 s; faults are blocked until the calendar can be read"
         ):
             feed.covers(NOW, BERLIN)
         clock.advance(1)

@@ -19,7 +19,7 @@ def test_another_name_of_a_country_is_answered_with_its_code() -> None:
         "Swizerland": "CH",
         "England": "{country: GB, subdivision: ENG}",
     }.items():
-        message = f"{written!r} is not a country with known holidays"
+        message = f"no holiday data is available for country {written!r}"
         assert find_holidays_mistake(PublicHolidays(written)) == ("country", message, f"did you mean {meant}?")
     for meant in OTHER_COUNTRY_NAMES.values():
         country, _, subdivision = meant.strip("{}").removeprefix("country: ").partition(", subdivision: ")

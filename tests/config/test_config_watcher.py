@@ -64,7 +64,7 @@ def changes_after(config: Path, file: str, text: str) -> list[LoadedConfig]:
 @pytest.mark.parametrize(
     ("text", "new", "state"),
     [
-        (f"# a comment\n{CONFIG}", 0, "this file has been active since"),
+        (f"# a comment\n{CONFIG}", 0, "the agent has been using this file since"),
         (CONFIG.replace("2h", "3h"), 1, "simian.yaml since"),
         (CONFIG.replace("simian.db", "new.db"), 1, "None"),  # the new ledger does not know yet that it was taken
         (CONFIG.replace("${file:key}", "a-new-key-for-this-trial-0123456"), 0, "the fleet key has changed"),

@@ -17,11 +17,11 @@ WHY = "  - {why: a, remedy: b, owner: c}\n"
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        (f"whys:\n{WHY * (LEVELS + 1)}", "whys.yaml:1 whys: found 6 whys, but 1 to 5"),
+        (f"whys:\n{WHY * (LEVELS + 1)}", "whys.yaml:1 whys: must list between 1 and 5 causes, but found 6"),
         ("whys:\n  - {why: a, remedy: '  ', owner: c}\n", "whys.yaml:2 whys[0].remedy: must have 1 or more characters"),
         (f"run: xyz\nwhys:\n{WHY}", "whys.yaml:1 run: the file is for run xyz, not run abc"),
-        ("[]", "the file must contain keys and values"),
-        ("", "the file is empty; `simian analyse RUN --template` prints a template"),
+        ("[]", "the file must contain a YAML mapping"),
+        ("", "the file is empty; run `simian analyse RUN --template` to print a template"),
     ],
 )
 def test_each_mistake_has_its_line(tmp_path: Path, text: str, expected: str) -> None:

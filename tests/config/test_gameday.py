@@ -28,8 +28,14 @@ def test_the_example_loads_and_an_agent_reads_its_steps_as_they_were_written() -
 @pytest.mark.parametrize(
     ("step", "expected"),
     [
-        ("{monkey: podz}", "day.yaml:4 steps[1].monkey: the configuration has no monkey podz; did you mean pods?"),
-        ("{fault: node-cordn, target: x}", "there is no fault node-cordn on any configured platform; did you mean"),
+        (
+            "{monkey: podz}",
+            "day.yaml:4 steps[1].monkey: monkey podz is not defined in the configuration; did you mean pods?",
+        ),
+        (
+            "{fault: node-cordn, target: x}",
+            "fault node-cordn is not available on any configured platform; did you mean",
+        ),
         (
             "{fault: node-cordon}",
             "steps[1].fault: a step with a fault requires a target; use a setting such as `target: pod shop/web-1`",
@@ -37,11 +43,11 @@ def test_the_example_loads_and_an_agent_reads_its_steps_as_they_were_written() -
         ("{monkey: pods, fault: node-cordon}", "steps[1]: specify either `monkey` or `fault` (this step has both)"),
         (
             "{monkey: pods, hold: 6m}",
-            "steps[1].hold: monkey pods has a hold of 0:05:00, and a step cannot make its faults last longer",
+            "steps[1].hold: must not exceed 5 min, the fault duration (`hold`) of monkey pods",
         ),
         (
             "{monkey: pods, params: {a: 1}}",
-            "steps[1].params: `params` applies only to steps with a fault; a monkey uses its own setting; remove it",
+            "steps[1].params: `params` applies only to `fault` steps, not to `monkey` steps; remove it",
         ),
         (
             "{fault: pod-delete, target: x, params: {grase: 1}}",
@@ -49,20 +55,20 @@ def test_the_example_loads_and_an_agent_reads_its_steps_as_they_were_written() -
         ),
         (
             "{monkey: pods, steady_state: [{node_pressure: true}]}",
-            "steps[1].steady_state[0].node_pressure: node_pressure depends on the target",
+            "steps[1].steady_state[0].node_pressure: `node_pressure` refers to the fault's target",
         ),
         (
             "{monkey: pods, steady_state: [{alertmanager: 'http://a', matchers: ['pod=\"$name\"']}]}",
-            "steps[1].steady_state[0].matchers: matchers depends on the target",
+            "steps[1].steady_state[0].matchers: `matchers` refers to the fault's target",
         ),
         (
             "{monkey: pods, pause: aks}",
-            "steps[1].pause: 'aks' is not a valid pause: use a duration such as 90s or 30m, or `ask` to wait for a command",
+            "steps[1].pause: 'aks' is not a valid pause: use a duration such as 90s or 30m, or `ask`",
         ),
         ("{monkey: pods, pause: 5}", "steps[1].pause: '5' is not a valid pause"),
         (
             "{monkey: pods, pause: 2d}",
-            "steps[1].pause: 2d is too long: use at most 12 h, or `ask` to wait for a command",
+            "steps[1].pause: 2d is too long: use at most 12 h, or `ask`",
         ),
         ("{monkey: pods, expect: boom}", "steps[1].expect: must be 'injected', 'denied' or 'any'"),
     ],

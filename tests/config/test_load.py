@@ -34,7 +34,7 @@ def test_all_mistakes_are_reported_at_once_with_their_lines(tmp_path: Path) -> N
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
     [
-        ("context: shop-eu, ", "", "there is no default cluster"),
+        ("context: shop-eu, ", "", "specify exactly one cluster"),
         ("context: shop-eu", "context: shop-eu, context: shop-us", "duplicate key"),
         (
             "  kubernetes: {",
@@ -49,7 +49,7 @@ def test_all_mistakes_are_reported_at_once_with_their_lines(tmp_path: Path) -> N
         (
             "monkeys:",
             "safety:\n  min_age: 1h\n  look:\n  - {cloudwatch: a}\nmonkeys:",
-            "simian.yaml:8 safety.probes[0].cloudwatch: aws is not in platforms; add platforms.aws",
+            "simian.yaml:8 safety.probes[0].cloudwatch: the aws platform is not configured; add platforms.aws",
         ),
         ("fleet: shop-eu", 'fleet: a\n"b\\nc": d', "simian.yaml:2: a key must be a plain string"),
     ],
@@ -63,9 +63,9 @@ def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, n
     ("text", "expected"),
     [
         ("", "empty"),
-        ("- 1", "keys and values"),
+        ("- 1", "a YAML mapping"),
         ("a: &x 1\nb: *x", "aliases"),
-        ("a: " + "x" * (1 << 20), "larger than 1024 KiB"),
+        ("a: " + "x" * (1 << 20), "1024 KiB"),
         ("a: [" + "1," * 50_000 + "]", "more than 50000 keys and values"),
         ("a: 1\nb: c\x1bd", "simian.yaml:2: invalid YAML: the file contains the control character 0x1b"),
         ("a:\n\tb: 1", "found character '\\t' that cannot start any token; use spaces, not tabs"),
@@ -75,8 +75,8 @@ def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, n
         ("a: [b,\n  c\nd: 1", "simian.yaml:3: invalid YAML: expected ',' or ']', but got ':'; add a comma, or close the bracket opened on line 1"),
         ("a:\xa0b\nc: 1", "retype this line and the one above, because one of them contains an invisible character"),
         ("a:\n\xa0\xa0b: 1", "a key must be a plain string; remove the invisible character from the key"),
-        ("fleet: {{ .Values.fleet }}", "a key must be a plain string; quote any text that begins with { or ["),
-        ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; quote any text that begins with any of these characters: * & ! % @ `"),
+        ("fleet: {{ .Values.fleet }}", "a key must be a plain string; quote strings that begin with { or ["),
+        ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; quote strings that begin with one of these characters: * & ! % @ `"),
         ("a: 1\nb: 'c\nd: 1\n", "simian.yaml:2: invalid YAML: found unexpected end of stream; a quote is opened"),
     ],
 )  # fmt: skip

@@ -142,7 +142,11 @@ spec:
         ("apiVersion: apps/v1\n", "", "1 apiVersion: required field is missing; set it to apps/v1"),
         ("name: web, ann", "ann", "3 metadata.name: required field is missing"),
         ("metadata: {name: web, annotations: {}}\n", "", "1 metadata.name: required field is missing"),
-        ("annotations: {}", "annotations: {a: 1}", "3 metadata.annotations.a: 1 is not a string; put it in quotes"),
+        (
+            "annotations: {}",
+            "annotations: {a: 1}",
+            "3 metadata.annotations.a: 1 is not a string; put the value in quotes",
+        ),
         (
             "\nspec:",
             "\nSpec:",
@@ -155,7 +159,11 @@ spec:
             "replicas: '{{ .Values.n }}'",
             "5 spec.replicas: '{{ .Values.n }}' is not an integer; this looks",
         ),
-        ('value: "80"', "value: 80", "13 spec.template.spec.containers[0].env[0].value: 80 is not a string; put it in"),
+        (
+            'value: "80"',
+            "value: 80",
+            "13 spec.template.spec.containers[0].env[0].value: 80 is not a string; put the value in",
+        ),
         (
             "memory: 1e9",
             "memory: 512MB",
@@ -230,7 +238,7 @@ def test_patches_of_a_kustomization_are_no_objects(tmp_path: Path) -> None:
     assert found.mistakes == []
     assert [manifest.file for manifest in found.objects] == [f"{tmp_path}/base/web.yaml"]
     command = f"`kubectl kustomize {tmp_path}/prod | simian conform -f -`"
-    assert found.gaps == [f"the changes that kustomize makes for {tmp_path}/prod; to check them, run {command}"]
+    assert found.gaps == [f"the kustomize changes in {tmp_path}/prod; to check them, run {command}"]
     (nothing,) = read_manifests([str(tmp_path / "prod")]).mistakes
     assert str(nothing).endswith(f"no Kubernetes objects found; this check does not cover {found.gaps[0]}")
     mistake = read_manifests([str(tmp_path / "prod/web.yaml")]).mistakes[0]

@@ -37,17 +37,17 @@ monkeys:
   - {name: few, use: chaos, on: kubernetes, schedule: {every: 2h}, with: {fault: scale-down, mode: {fixed-percent: 1%}}}
 """
 QUESTIONS = [
-    "blackout: ical old.ics has no event in the next year",
+    "blackout: ical old.ics has no events in the next year",
     "4 timezone: EST is UTC-0500 all year",
-    "10 safety.blackouts[1].weekdays: Monday before 09:00 is not in a blackout: an overnight window belongs to the day it starts on; add sun",
+    "10 safety.blackouts[1].weekdays: Monday before 09:00 is not in a blackout: an overnight window applies only to nights that start on a listed weekday; add sun",
     "11 safety.blackouts[2].dates: 2025-12-20..2026-01-06 is in the past",
-    "15 monkeys[0].schedule.between: 09:00-05:00 runs through the night; did you mean 09:00-17:00?",
+    "15 monkeys[0].schedule.between: 09:00-05:00 spans midnight; did you mean 09:00-17:00?",
     "6 safety.protected: kube-system is not protected",
-    "7 safety.budget.max_percent: 5% of the largest group found",
+    "7 safety.budget.max_percent: 5% of the largest workload",
     "16 monkeys[1].select: typo finds no target",
     "17 monkeys[2].with: the monkey's mode selects 0 of",
     "3 platforms.kubernetes.namespaces: when granted in all namespaces, the permissions for scale-down are equivalent to cluster-admin",
-    "6 safety.protected: there is no namespace payments",
+    "6 safety.protected: namespace payments does not exist",
 ]
 
 
@@ -64,7 +64,7 @@ def test_a_window_that_ends_a_minute_before_the_hour_is_a_question_wherever_it_i
     assert asked(tmp_path, blackouts, '{every: 2h, between: "09:00-16:59"}') == [
         "safety.blackouts[0].daily: 00:00-13:59 excludes the minute 13:59; did you mean 14:00?",
         "safety.blackouts[0].daily: 16:00-23:59 excludes the minute 23:59; did you mean 24:00?",
-        "safety.blackouts[1].daily: 00:00-23:59 excludes the minute 23:59; omit it to cover the whole day",
+        "safety.blackouts[1].daily: 00:00-23:59 excludes the minute 23:59; omit the window to cover the whole day",
         "monkeys[0].schedule.between: 09:00-16:59 excludes the minute 16:59; did you mean 17:00?",
     ]
 
@@ -72,15 +72,15 @@ def test_a_window_that_ends_a_minute_before_the_hour_is_a_question_wherever_it_i
 def test_holidays_of_parts_of_a_country_are_a_question_until_a_part_or_none_is_named(tmp_path: Path) -> None:
     (question,) = asked(tmp_path, "{blackouts: [{holidays: GB}, {weekdays: [sat, sun]}]}")
     assert question.startswith(
-        "safety.blackouts[0].holidays: GB covers only national holidays. These regional holidays are not blacked out: "
-        "2026-03-17 Saint Patrick's Day (NIR), 2026-04-06 Easter Monday (ENG NIR WLS), "
+        "safety.blackouts[0].holidays: GB covers only national holidays. These regional holidays are not in any "
+        "blackout: 2026-03-17 Saint Patrick's Day (NIR), 2026-04-06 Easter Monday (ENG NIR WLS), "
     )
     assert ", 2027-03-29 Easter Monday (ENG NIR WLS), " in question, "the next year too"
     assert "2027-01-02" not in question, "a Saturday, which is a blackout anyway"
-    assert question.endswith("; use a value such as {country: GB, subdivision: ENG}, or subdivision: none")
+    assert question.endswith("; set a region, as in {country: GB, subdivision: ENG}, or set `subdivision: none`")
     (question,) = asked(tmp_path, "{budget: {holidays: GB}}")
     assert "safety.budget.holidays: " in question
-    assert "These regional holidays are working days: 2026-03-17" in question
+    assert "These regional holidays count as working days: 2026-03-17" in question
     for fine in ("GB-ENG", "GB-none", "GB-None", "{country: GB, subdivision: none}", "FR-none", "NL"):
         assert asked(tmp_path, f"{{blackouts: [{{holidays: {fine}}}], budget: {{holidays: {fine}}}}}") == []
 

@@ -38,7 +38,7 @@ def offering(shop: Shop, *steps: str) -> Iterator[Visitor]:
 def press(visitor: Visitor, button: str) -> Reply:
     """Wait until the page has a button, and press it; again if the leader has written something just then."""
     reply = visitor.post(until(f"the button {button}", lambda: visitor.get(PAGE).buttons.get(button, "")))
-    return press(visitor, button) if "has changed in the meantime" in reply.text else reply
+    return press(visitor, button) if "has changed state" in reply.text else reply
 
 
 def page_with(visitor: Visitor, text: str) -> Reply:

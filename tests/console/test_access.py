@@ -87,5 +87,5 @@ def test_a_halt_is_lifted_only_with_console_start_and_a_reason(shop: Shop, visit
         lift = allowed.get().buttons["Lift the halt"]
         assert "enter a reason" in allowed.post(lift).text
         assert halt_of(shop)
-        assert "The halt is lifted" in allowed.post(lift, reason="it is over").text
+        assert "The halt has been lifted" in allowed.post(lift, reason="it is over").text
     assert halt_of(shop) is None

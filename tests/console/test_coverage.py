@@ -68,7 +68,7 @@ def test_unreadable_cluster_leaves_the_rest_of_the_page(shop: Shop, visitor: Vis
 
 
 def test_unknown_workload(visitor: Visitor) -> None:
-    assert "there is no workload" in visitor.get("/workload", id="<b>shop/none").text
+    assert "'<b>shop/none' not found" in visitor.get("/workload", id="<b>shop/none").text
 
 
 def test_analysis_unblocks_the_workload(shop: Shop) -> None:

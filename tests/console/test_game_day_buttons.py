@@ -105,7 +105,7 @@ def test_of_two_people_who_saw_the_same_page_only_one_skips_or_starts(shop: Shop
         visitor.post(start)
         skip = page_with(visitor, "Waiting for confirmation").buttons["Skip step 2"]
         assert visitor.post(skip).status == 200
-        assert "has changed in the meantime, so nothing was done" in visitor.post(skip).text
+        assert "has changed state, so the command was not applied" in visitor.post(skip).text
         assert "Already running" in visitor.post(start).text
         (day,) = days(shop)
         assert day.next_step == 3
@@ -154,7 +154,7 @@ def test_only_a_file_that_the_console_was_given_starts_and_only_as_the_page_show
             start.replace("day.yaml", "other.yaml")
         ).text.replace("`", "")
         assert "has no step 7" in visitor.post(f"{start}&from=7").text
-        assert "from must be a number" in visitor.post(f"{start}&from=two").text
+        assert "from must be a non-negative integer" in visitor.post(f"{start}&from=two").text
         write_day(shop, CORDON, CORDON)
         assert "has changed since it was displayed" in visitor.post(start).text
         assert "Start at step 2" in visitor.get(PAGE).buttons
@@ -164,7 +164,7 @@ def test_only_a_file_that_the_console_was_given_starts_and_only_as_the_page_show
 def test_the_page_says_why_a_day_cannot_start(shop: Shop) -> None:
     with offering(shop, EVICT.replace("monkey: pods", "monkey: pod")) as visitor:
         page = visitor.get(PAGE)
-        assert "the configuration has no monkey pod" in page.text
+        assert "day.yaml:4 steps[0].monkey: monkey pod " in page.text
         assert "Start" not in page.buttons
         write_day(shop, CORDON.replace("node node-c", "node node-z"))
         assert "node-z" in press(visitor, "Start").text
@@ -176,8 +176,8 @@ def test_the_page_says_why_a_day_cannot_start(shop: Shop) -> None:
 @pytest.mark.parametrize(
     ("query", "mistake"),
     [
-        ("day=day-1&order=stop", "the ledger has no game day"),
-        ("order=stop", "no game day"),
+        ("day=day-1&order=stop", "day-1' not found"),
+        ("order=stop", "not found in the ledger"),
         ("order=x", "unknown command"),
     ],
 )
@@ -197,7 +197,7 @@ def test_a_day_whose_leader_has_crashed_goes_on_or_starts_anew(shop: Shop, butto
             log.start_step(day, 1)
             log.end_step(day, 1, "done", "It recovered.")
         (shop.folder / "simian.db.gone").touch()  # a lock that nobody keeps
-        page = page_with(visitor, "Interrupted The process that led this game day has exited")
+        page = page_with(visitor, "Interrupted The process running this game day has exited")
         assert "Stop this game day" not in page.buttons
         press(visitor, button)
         page_with(visitor, "Passed All 2 steps went as expected")

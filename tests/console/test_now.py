@@ -133,8 +133,11 @@ def test_a_stop_that_the_leader_does_not_hear_is_not_green(
     monkeypatch.setattr(revert_action, "LAST_REVERTS", 0.2)
     with shop.app():  # it leads, and neither writes into this ledger nor answers
         answer = visitor.post("/halt").text
-    assert answer.startswith("? Halted in this ledger,")
-    assert "Unknown whether all faults in the fleet are reverted. Unconfirmed: the agent did not respond" in answer
+    assert answer.startswith("? Halted in this ledger only")
+    assert (
+        "Unknown: cannot confirm that all faults in the fleet were reverted. Unconfirmed: the agent did not respond"
+        in answer
+    )
 
 
 def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
@@ -148,7 +151,7 @@ def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
             assert f"✗ Not reverted yet: 1 fault in run {run}." in visitor.post(f"/revert?run={run}").text
             until("it to be stuck", lambda: events(app, Phase.STUCK), 60, 0.05)
             page = visitor.get().text
-            assert f"{RED} node-cordon on node-a, and a revert keeps failing." in page
+            assert f"{RED} node-cordon on node-a, with repeated revert failures." in page
             assert "Needs attention A fault cannot be reverted: Forbidden" in page
 
             assert run_simian("revert", run, "--force", "--reason", "by hand", cwd=shop.folder).returncode == 0
@@ -214,13 +217,13 @@ def test_a_fault_that_only_the_watchdog_knows_is_red(shop: Shop) -> None:
 
 def test_it_is_unknown_if_the_records_cannot_be_read_or_the_agent_has_another_ledger(shop: Shop) -> None:
     with shop.app(), visiting(shop) as visitor:  # it leads, and has written nothing into this ledger
-        assert f"{UNKNOWN} This ledger has no active faults, but it may be incomplete." in visitor.get().text
-        assert "leads this fleet with a different ledger" in visitor.get().text
+        assert f"{UNKNOWN} The ledger shows no active faults but may be incomplete." in visitor.get().text
+        assert "uses a different ledger" in visitor.get().text
     shop.configure(CORDON_NODES, more="watchdog: {namespace: shop}")
     with visiting(shop) as visitor:
         assert GREEN in visitor.get().text
         with shop.refusing("/secrets"):
-            assert "but it may be incomplete. the watchdog's records cannot be read" in visitor.get().text
+            assert "but may be incomplete. the watchdog's records cannot be read" in visitor.get().text
 
 
 @pytest.mark.parametrize("reading", ["find_leader", "find_forgotten"])
@@ -231,7 +234,10 @@ def test_so_it_is_if_another_ledger_cannot_be_ruled_out(
         raise LedgerError("it cannot be read")
 
     monkeypatch.setattr(fleet_state, reading, fail)
-    assert "may be incomplete. cannot check for another ledger: it cannot be read" in visitor.get().text
+    assert (
+        "may be incomplete. cannot check whether faults were recorded in another ledger: it cannot be read"
+        in visitor.get().text
+    )
 
 
 def test_a_place_that_hangs_is_unknown_and_is_asked_only_once(
@@ -294,7 +300,7 @@ def test_a_game_day_between_its_steps_is_named_and_waits_for_people(shop: Shop, 
             halted = visitor.get().text
         finally:
             stop.set()
-    assert "is running the game day drill, so more faults may follow: it is waiting before step 2" in page
+    assert "is running the game day drill, so more faults may follow: the game day is waiting before step 2" in page
     assert "game day drill" in halted
     assert "more faults may follow" not in halted
     assert "To continue: simian day continue day-" in page

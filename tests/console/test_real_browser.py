@@ -174,7 +174,7 @@ def test_another_site_can_neither_post_nor_frame_nor_read_by_its_own_name(
         page.goto(server.url.replace("127.0.0.1", OTHER_SITE))
         assert "Stop everything" not in page.frames[1].content()
         page.get_by_role("button", name="Go").click()
-        expect(page.locator("body")).to_have_text("only the console's own pages may make changes")
+        expect(page.locator("body")).to_have_text("cross-origin requests cannot make changes")
     assert halt_of(shop) is None
 
     page.goto(visitor.url.replace("127.0.0.1", OTHER_SITE))

@@ -34,7 +34,7 @@ def test_an_eviction_is_a_yes_with_its_report_and_an_hour_later_a_no(shop: Shop,
     assert "did you mean" in visitor.get(f"{link}x").text
 
     other = ask(visitor, "shop/cart")
-    assert other.startswith("✓ No. According to the ledger, shop/Deployment/cart had no fault within 5 min of")
+    assert other.startswith("✓ No. According to the ledger, no fault affected shop/Deployment/cart within 5 min of")
     assert f"Faults on other targets at that time pod-evict on {gone}" in other
 
     shop.clock.passed += 3600
@@ -142,7 +142,7 @@ def test_a_rollback_was_us_too(shop: Shop, visitor: Visitor) -> None:
     with shop.app() as app:
         about = {"rule": "rollback", "group": WEB.group, "detail": "about to go back to revision 1"}
         app.context.ledger.append(app.context.event_factory.create(Phase.FOUND, key="rollback/1/2", **about))
-    assert "but the agent started rolling back its release" in ask(visitor, "shop/web")
+    assert "but the agent started a rollback of that workload" in ask(visitor, "shop/web")
 
 
 def test_a_typo_a_name_with_two_meanings_and_an_empty_ledger_are_unknown(shop: Shop, visitor: Visitor) -> None:
@@ -159,7 +159,7 @@ def test_a_typo_a_name_with_two_meanings_and_an_empty_ledger_are_unknown(shop: S
 def test_it_says_why_a_workload_can_or_cannot_get_a_fault_now(shop: Shop) -> None:
     shop.configure(monkey("pods", "pod-evict"))
     with visiting(shop) as visitor:
-        assert "Can it get a fault now? Yes, from monkey pods: pod-evict on pod shop/web-" in ask(visitor, "shop/web")
+        assert "Can it be targeted now? Yes, from monkey pods: pod-evict on pod shop/web-" in ask(visitor, "shop/web")
         search = ask(visitor, "shop/search")
     assert "Denied by opt-in: no simian-army/chaos label" in search
     assert "kubectl --context here label deployment search --namespace shop simian-army/chaos=enabled" in search
@@ -171,9 +171,9 @@ def test_the_ledger_answers_while_the_cluster_does_not(shop: Shop, visitor: Visi
         revert_all(app)
     with shop.refusing("GET"):
         answer = ask(visitor, "shop/web")
-        assert ask(visitor, "shop/cart").startswith("? Unknown. No fault around that time mentions shop/cart")
+        assert ask(visitor, "shop/cart").startswith("? Unknown. Found no fault on shop/cart")
     assert answer.startswith("✗ Yes.")
-    assert "Can it get a fault now? Unknown:" in answer
+    assert "Can it be targeted now? Unknown:" in answer
 
 
 NOW, BERLIN = datetime(2026, 11, 23, 12, tzinfo=UTC), ZoneInfo("Europe/Berlin")

@@ -36,7 +36,7 @@ def test_a_selector_means_the_same_as_an_object_and_as_a_query(selector: dict[st
 def test_a_missing_selector_matches_nothing_and_a_wrong_one_is_refused_with_its_wrong_part() -> None:
     assert not any(map(compile_selector(None), LABELS.values()))
     wrong: list[tuple[Any, str]] = [
-        ("app=web", "'app=web' is not a label selector"),
+        ("app=web", "'app=web' is not a valid label selector"),
         ({"matchLabels": ["a"]}, r"matchLabels: \['a'\] is not a mapping of labels"),
         ({"matchExpressions": {"key": "a"}}, "is not a list"),
         ({"matchExpressions": [{"operator": "In"}]}, "has no key"),

@@ -31,7 +31,7 @@ def test_a_plug_in_that_cannot_be_used_is_listed_with_the_reason(monkeypatch: py
         assert "ModuleNotFoundError" in found["missing"].error
         assert "is not a class" in found["no-class"].error
         assert "two packages provide this plug-in" in found["twice"].error
-        with pytest.raises(PluginError, match=r"missing of .* cannot be loaded: ModuleNotFoundError"):
+        with pytest.raises(PluginError, match=r"missing from .* cannot be loaded: ModuleNotFoundError"):
             pick("monkey", "missing")
     finally:
         plugins.all_installed.cache_clear()
@@ -42,7 +42,7 @@ def test_a_monkey_that_cannot_be_made_is_a_mistake_in_the_configuration() -> Non
         raise KeyError("home")
 
     for make, mistake in (
-        (object, "odd lacks name, needs, want, propose: see simian_army.Monkey"),
+        (object, "odd does not implement the simian_army.Monkey protocol: missing name, needs, want, propose"),
         (failing, "odd cannot be created: KeyError: 'home'"),
     ):
         assert try_to_create(Plugin("monkey", "odd", "theirs", make), {})[1] == [("", mistake, "")]

@@ -39,7 +39,7 @@ def test_the_demo_shows_faults_reverts_a_denial_and_a_complete_log_on_one_screen
         "cordoned    node-",
         "after       a request through proxy",
         "stopped     123456789012/",
-        "complete and unchanged",
+        "events are intact",
     ):
         assert words in demo, demo
     assert demo.count("   reverted  ") == 3

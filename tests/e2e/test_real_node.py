@@ -88,6 +88,6 @@ def test_a_suspended_job_has_no_pod_until_it_is_reverted(node: Node, tmp_path: P
 
     first = until("the pod of the job to run", running)
     with injected(node, tmp_path, "job-suspend", "names: [work]") as effect:
-        assert effect == "suspended, 0 pods are active"
+        assert effect == "the Job is suspended (active pods: 0)"
         assert running() == set()
     assert until("another pod to run", running) != first

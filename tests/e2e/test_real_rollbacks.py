@@ -149,7 +149,10 @@ def test_a_rollout_that_a_fault_began_is_not_rolled_back(cluster: Cluster, tmp_p
         page.status = 500
         for _ in range(4):
             system.run_once()
-        assert "a fault from this fleet may have caused the failure" in events(app, Phase.JUDGED)[-1].data["detail"]
+        assert (
+            "the failure may have been caused by an injected fault, not by the rollout"
+            in events(app, Phase.JUDGED)[-1].data["detail"]
+        )
     assert cluster.admin.get(url_of("Deployment", "web"))["spec"]["template"] == restarted
 
 

@@ -57,12 +57,12 @@ ANSWERS = (
 """Commands of kubectl in the order in which they are tried, and what each prints."""
 
 REFUSALS = (
-    ("logs deployment/web", "runs no containers"),
-    ("exec deployment/web -- ls", "runs no containers"),
-    ("port-forward deployment/web :80", "runs no containers"),
+    ("logs deployment/web", "does not run containers"),
+    ("exec deployment/web -- ls", "does not run containers"),
+    ("port-forward deployment/web :80", "does not run containers"),
     ("top pods", "Metrics API not available"),
-    ("create namespace mine", "reads only JSON"),
-    ("drain node-c --ignore-daemonsets", "reads only JSON"),
+    ("create namespace mine", "send the request as JSON"),
+    ("drain node-c --ignore-daemonsets", "send the request as JSON"),
     ("taint node node-c a=b:NoSchedule --validate=false", "cannot merge lists"),
     ("explain pods", "could not find the requested resource"),
 )
@@ -88,7 +88,7 @@ def test_the_printed_commands_reach_its_agent_and_fail_without_its_kubeconfig(sa
     assert re.search(r"(?s)sent to the running agent.*injected +pod shop/web-", done.stderr + done.stdout)
 
     elsewhere = run_simian(*commands[0].split()[1:], cwd=sandbox.folder, KUBECONFIG="/nowhere/at/all")
-    assert (elsewhere.returncode, "there is no kubeconfig" in elsewhere.stderr) == (2, True)
+    assert (elsewhere.returncode, "no kubeconfig" in elsewhere.stderr) == (2, True)
     assert all("--context simian-sandbox" in command for command in sandbox.printed("kubectl"))
 
 

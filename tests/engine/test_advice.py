@@ -41,16 +41,19 @@ def advice(denial: Verdict) -> str:
     [
         (
             Health(True, 1, 1, "1 of 1 are ready", up=frozenset({pod().id})),
-            "has only one pod, so any fault causes an outage: run 2 or more",
+            "has only one pod, so any fault causes an outage: scale to at least 2",
         ),
-        (replace(HEALTHY, wanted=4), "until all members of the group are ready"),
+        (replace(HEALTHY, wanted=4), "until all replicas are ready"),
         (replace(HEALTHY, moving="1 of 3 updated"), "until the rollout is complete"),
-        (replace(HEALTHY, floors=(Floor("PDB shop/web", 0, "0 allowed"),)), "until all members of the group are ready"),
+        (replace(HEALTHY, floors=(Floor("PDB shop/web", 0, "0 allowed"),)), "until all replicas are ready"),
         (
             replace(HEALTHY, floors=(Floor("PDB shop/web", 0, "", Fix("other", "set maxUnavailable")),)),
             "maxUnavailable",
         ),
-        (replace(HEALTHY, floors=(Floor("PDB shop/web", None, "no status"),)), "until the state of the group is known"),
+        (
+            replace(HEALTHY, floors=(Floor("PDB shop/web", None, "no status"),)),
+            "until the workload's health can be determined",
+        ),
         (Health(None, 0, 0, "unknown"), "simian rbac --owner"),
     ],
 )
@@ -61,7 +64,7 @@ def test_a_group_that_cannot_do_without_a_member_is_told_how_to_get_room(health:
 @pytest.mark.parametrize(
     ("denial", "expected"),
     [
-        (replace(QUORUM, keep=Amount(3))(scene(health=HEALTHY)), "run 4 or more pods of shop/Deployment/web"),
+        (replace(QUORUM, keep=Amount(3))(scene(health=HEALTHY)), "scale shop/Deployment/web to at least 4 pods"),
         (
             replace(QUORUM, spared=SparedMembers.of("role=leader", ordinal_zero=False))(
                 scene(pod(labels={"role": "leader"}), health=HEALTHY)
@@ -70,7 +73,7 @@ def test_a_group_that_cannot_do_without_a_member_is_told_how_to_get_room(health:
         ),
         (
             BudgetGuard(Limits(max_percent=34), WorkingWeek(UTC))(scene(peers=[pod(), pod("web-2")])),
-            "run 3 or more pods of shop/Deployment/web",
+            "scale shop/Deployment/web to at least 3 pods",
         ),
         (
             BudgetGuard(Limits(concurrent=1), WorkingWeek(UTC))(scene(recent=[attempt(still=True)])),
@@ -80,7 +83,7 @@ def test_a_group_that_cannot_do_without_a_member_is_told_how_to_get_room(health:
         (BlackoutGuard((), UTC)(scene(pod(labels={CALENDAR: "audti"}))), "correct or remove the label"),
         (
             Verdict(GUARD, allowed=False, reason=str(ChaosMonkey(labels="kube-monkey").pace([pod()])), fix=CORRECT_LABELS),
-            "fix the labels",
+            "fix the group's kube-monkey labels",
         ),
         (BlastRadiusGuard(protected=("shop",))(scene(blast_radius=[pod("other")])), "choose another"),
         (BlastRadiusGuard()(scene(blast_radius=None)), "list the pods"),

@@ -138,7 +138,7 @@ def group(*suspended: str, tags: Mapping[str, str] | None = None) -> dict[str, A
     [
         (InstanceStop, INSTANCE, FakeAws(instance("stopped")), {}, "is stopped, not running"),
         (InstanceStop, INSTANCE, FakeAws(instance(InstanceLifecycle="spot")), {}, "a spot instance"),
-        (InstanceStop, INSTANCE, FakeAws(instance(RootDeviceType=None)), {}, "unknown, and only EBS"),
+        (InstanceStop, INSTANCE, FakeAws(instance(RootDeviceType=None)), {}, "unknown, but only EBS"),
         (InstanceStop, INSTANCE, FakeAws(instance(tags={"aws:autoscaling:groupName": "web"})), {}, "Scaling group web"),
         (InstanceStop, INSTANCE, FakeAws(instance(tags={"aws:eks:cluster-name": "shop"})), {}, "use node-drain"),
         (InstanceStop, INSTANCE, FakeAws(instance(tags=tags(STOP, fleet="bank"))), {}, "of fleet bank"),
@@ -392,5 +392,7 @@ def test_a_mark_that_was_written_and_cannot_be_read_back_is_unknown() -> None:
 
     region: Any = SimpleNamespace(act=lambda *_, **__: None)
     tagger = Tagger(region, Arn("ec2", "r", "1", "i-1"), INSTANCE, read_tags().__next__, FakeClock())
-    with pytest.raises(Unknown, match="the mark was written, but could not be verified or removed: ExpiredToken"):
+    with pytest.raises(
+        Unknown, match="the fault's marker tags were written, but could not be verified or removed: ExpiredToken"
+    ):
         tagger.put(sign(STOP))

@@ -104,12 +104,12 @@ def reports(port: int, status: SidecarStatus, protocol: str = "") -> Reports:
 def test_there_is_an_effect_once_a_client_has_connected() -> None:
     waiting = describe_effect(reports(5432, replace(MEASURED, total=0)), NOW)
     assert (waiting.holds, waiting.under_way) == (False, True)
-    measured = "asked 300 ms; measured p50 12 ms before, 313 ms now (p99 320 ms)"
+    measured = "requested 300 ms; measured p50 12 ms before, 313 ms now (p99 320 ms)"
     assert (
         waiting.detail == f"{measured}; no client has connected yet; clients are affected once their DNS caches expire"
     )
     there = describe_effect(reports(5432, MEASURED), NOW)
-    counted = "3 connections went through its proxy pods; connections opened before the fault bypassed them"
+    counted = "3 connections went through the proxy pods; connections opened before the fault bypassed them"
     assert (there.holds, there.detail) == (True, f"{measured}; {counted}")
 
 
@@ -122,9 +122,9 @@ def test_a_host_that_is_as_fast_as_before_is_no_effect() -> None:
 @pytest.mark.parametrize(
     ("port", "why"),
     [
-        (3306, "MySQL may block clients that do not log in"),
-        (9999, "the protocol of port 9999 is unknown; set `probe`"),
-        (6379, "the host does not respond without a login; set `probe` if"),
+        (3306, "the probe is skipped, because MySQL may block clients that connect without logging in"),
+        (9999, "the protocol of port 9999 is unknown; specify it in the `probe` parameter"),
+        (6379, "the host did not respond to the probe; check that `probe` matches its"),
     ],
 )
 def test_what_cannot_be_measured_says_so(port: int, why: str) -> None:

@@ -83,7 +83,9 @@ def test_policies_and_quotas_refuse_a_fault_before_it_begins(real_cluster: Clust
     admin.create(f"{CORE}/resourcequotas", {"metadata": {"name": "small"}, "spec": {"hard": {"pods": "3"}}})
     until("the quota", lambda: admin.get(f"{CORE}/resourcequotas/small").get("status", {}).get("used") == {"pods": "2"})
     for kind, name, params in FAULTS[-2:]:
-        assert "no room for 2 proxy pods: ResourceQuota small: 2 of 3 pods" in refusal(port, kind, name, params)
+        assert "insufficient quota for 2 proxy pods: ResourceQuota small: 2 of 3 pods" in refusal(
+            port, kind, name, params
+        )
     assert refusal(port, *FAULTS[0]) == "", "one more pod fits"
     admin.patch(f"{CORE}/resourcequotas/small", {"spec": {"hard": {"pods": "2"}}})
     until("the smaller quota", lambda: "exceeded quota: small" in refusal(port, *FAULTS[0]))

@@ -63,9 +63,9 @@ def rule(host: str) -> Json:
 
 
 SENDS_TO_PODS = (
-    "its load balancer targets pods directly, so clients would get errors until the proxy pods pass its health checks"
+    "the load balancer targets pods directly, so requests would fail until the proxy pods pass its health checks"
 )
-STICKY = "proxy pods would send clients to pods that do not hold their sessions; choose another Service"
+STICKY = "the fault's proxy pods would break this session affinity; choose another Service"
 
 REFUSED: Sequence[tuple[FakePort, str]] = [
     (used_by(**{TARGET_GROUPS: [binding()]}), f"^TargetGroupBinding x registers its pods: {SENDS_TO_PODS}"),
@@ -77,20 +77,20 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (
         used_by(**{INGRESSES: [ingress({"alb.ingress.kubernetes.io/target-type": "ip"})]}),
-        "Ingress x has the annotation alb.ingress.kubernetes.io/target-type: ip: its load balancer",
+        "Ingress x has the annotation alb.ingress.kubernetes.io/target-type: ip: the load balancer",
     ),
     (
         used_by(**{INGRESSES: [ingress(ingressClassName="azure-application-gateway")]}),
-        "^Ingress x routes to this Service: its load",
+        "^Ingress x routes to this Service: the load",
     ),
     (
         used_by(**{HTTP_ROUTES: [http_route("alb.networking.azure.io/alb-controller")]}),
-        "^HTTPRoute x routes to this Service: its",
+        "^HTTPRoute x routes to this Service: the load",
     ),
-    (annotated("service.beta.kubernetes.io/aws-load-balancer-type", "nlb-ip"), "type is nlb-ip: its load balancer"),
+    (annotated("service.beta.kubernetes.io/aws-load-balancer-type", "nlb-ip"), "type is nlb-ip: the load balancer"),
     (
         annotated("cloud.google.com/neg", '{"exposed_ports": {"80": {}}}'),
-        "cloud.google.com/neg indicates a network endpoint group: its load balancer",
+        "cloud.google.com/neg indicates a network endpoint group: the load balancer",
     ),
     *(
         (
@@ -101,7 +101,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (
         used_by(**{INGRESSES: [ingress({"nginx.ingress.kubernetes.io/affinity": "cookie"})]}),
-        rf"^Ingress x keeps each client on one pod \(annotation nginx.ingress.kubernetes.io/affinity\): {STICKY}",
+        rf"^Ingress x pins each client to one pod \(annotation nginx.ingress.kubernetes.io/affinity\): {STICKY}",
     ),
     (annotated("traefik.ingress.kubernetes.io/service.sticky.cookie", "true"), f"cookie is true: {STICKY}"),
     (used_by(**{HTTP_ROUTES: [http_route(sessionPersistence={"type": "Cookie"})]}), r"pod \(sessionPersistence\)"),
@@ -113,7 +113,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
                 ]
             }
         ),
-        r"^IngressRoute x keeps each client on one pod \(sticky\)",
+        r"^IngressRoute x pins each client to one pod \(sticky\)",
     ),
     (
         used_by(
@@ -123,14 +123,14 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
                 ]
             }
         ),
-        r"^HTTPProxy x keeps each client on one pod \(loadBalancerPolicy\)",
+        r"^HTTPProxy x pins each client to one pod \(loadBalancerPolicy\)",
     ),
     (
         used_by(**{HTTP_ROUTES: [http_route()], ENVOY_POLICIES: [policy("Gateway", "public")]}),
-        r"^BackendTrafficPolicy x keeps each client on one pod \(consistentHash\)",
+        r"^BackendTrafficPolicy x pins each client to one pod \(consistentHash\)",
     ),
     (used_by(**{"destinationrules.networking.istio.io": [rule("web.shop.svc.cluster.local")]}), "^DestinationRule x"),
-    (used_by(**{"destinationrules.networking.istio.io": [rule("web")]}), "^DestinationRule x keeps each client"),
+    (used_by(**{"destinationrules.networking.istio.io": [rule("web")]}), "^DestinationRule x pins each client"),
 ]
 
 
@@ -181,10 +181,11 @@ def test_without_a_permission_a_service_is_accepted_with_a_warning_that_names_it
     expect_suitable(port, Fault("service-latency", port.target()), port.obj)
     balancers, gateways = find_endpoint_users(port, port.obj).warnings
     assert balancers == (
-        "it is unknown whether a load balancer targets its pods directly: this account may not list "
-        f"targetgroupbindings.elbv2.k8s.aws in namespace shop; `{simian('rbac')}` prints the permissions"
+        "cannot determine whether a load balancer targets the Service's pods directly: this account is not allowed to "
+        f"list targetgroupbindings.elbv2.k8s.aws in namespace shop; `{simian('rbac')}` prints the required "
+        "permissions"
     )
-    assert "unknown whether a gateway keeps each client on one pod" in gateways
+    assert "cannot determine whether a gateway uses sticky sessions" in gateways
     assert "list ingresses.networking.k8s.io, httproutes.gateway.networking.k8s.io in namespace shop" in gateways
 
 
@@ -200,7 +201,8 @@ def test_without_a_permission_a_service_is_accepted_with_a_warning_that_names_it
 def test_without_it_a_service_behind_a_load_balancer_of_aws_is_refused(port: FakePort) -> None:
     used_by(port, **{TARGET_GROUPS: DENIED})
     with pytest.raises(
-        Refused, match="unknown whether a load balancer targets its pods directly: this account may not list"
+        Refused,
+        match="cannot determine whether a load balancer targets the Service's pods directly: this account is not allowed to list",
     ):
         expect_suitable(port, Fault("service-latency", port.target()), port.obj)
 
@@ -230,7 +232,7 @@ def monitor(namespace: str = "shop", **spec: Any) -> Json:
         ([monitor("monitoring", namespaceSelector={"matchNames": ["shop"]}, selector={})], "monitoring/all"),
         ([monitor("monitoring")], ""),
         ([monitor(selector={"matchLabels": {"team": "b"}})], ""),
-        (DENIED, "may not list servicemonitors.monitoring.coreos.com in the whole cluster; `simian rbac"),
+        (DENIED, "is not allowed to list servicemonitors.monitoring.coreos.com at the cluster scope; `simian rbac"),
         (PlatformError("api: 503 down"), "during the fault: api: 503 down"),
     ],
 )

@@ -116,7 +116,7 @@ def test_an_object_that_changes_before_the_injection_is_left_alone(example: Exam
     with pytest.raises(Conflict):
         kind.inject(fault, mark)
     port.write(next(value for value in example.values if value != port.read()))
-    with pytest.raises(Conflict, match="since it was checked"):
+    with pytest.raises(Conflict, match="changed since"):
         kind.inject(fault, mark)
     assert not marks.is_marked(port.obj)
     assert port.nearby["secret"] == []
@@ -143,7 +143,7 @@ def test_a_value_that_a_webhook_altered_is_reverted_at_once(example: Example) ->
     kind, fault, mark = port.prepare(example.fault, example.params)
     for value in example.values:
         port.webhook = partial(port.write, value)
-        with pytest.raises(Refused, match=r"stored in .* differs from the one we sent .*; reverted"):
+        with pytest.raises(Refused, match=r"stored a different value in .*; reverted"):
             kind.inject(fault, mark)
         assert port.without_mark() == before
         assert port.nearby["secret"] == []

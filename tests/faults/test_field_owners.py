@@ -54,7 +54,9 @@ def test_an_object_is_left_alone_if_the_field_is_not_ours_and_tried_five_times_i
     assert port.acts == []
     port = deployment(entry(OURS, "replicas"))
     port.before_patch = [port.touch] * 5
-    assert "changed 5 times while the owners of spec.replicas" in restore_owners(port, port.target(), PATH, [HELM])
+    assert "changed during all 5 attempts to restore the field managers of spec.replicas" in restore_owners(
+        port, port.target(), PATH, [HELM]
+    )
 
 
 def test_a_field_without_an_owner_has_none_during_the_fault_and_afterwards() -> None:

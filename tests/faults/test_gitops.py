@@ -27,7 +27,7 @@ def warnings(port: FakePort, fault: str, params: Json | None = None) -> list[str
 @pytest.mark.parametrize(
     ("manager", "warning"),
     [
-        ("argocd-controller", "with selfHeal, .* add /spec/replicas to ignoreDifferences in the Application$"),
+        ("argocd-controller", "selfHeal .* add /spec/replicas to ignoreDifferences in the Application$"),
         ("kustomize-controller", "^Flux manages .* add /spec/replicas to the ignore rules of the Kustomization"),
         ("configsync.gke.io", "^Config Sync manages .* `client.lifecycle.config.k8s.io/mutation: ignore"),
         ("fleetagent", "^Rancher Fleet manages .* turn correctDrift off"),
@@ -38,7 +38,7 @@ def test_a_warning_names_the_tool_that_restores_the_field_and_the_setting_that_a
     manager: str, warning: str
 ) -> None:
     (found,) = warnings(owned("deployment", manager, "replicas", replicas=3), "scale-down")
-    assert " manages spec.replicas on this deployment: " in found
+    assert " manages spec.replicas on this deployment " in found
     assert re.search(warning, found)
 
 
@@ -50,7 +50,9 @@ def test_a_tool_that_has_not_written_the_field_leaves_it_alone() -> None:
 def test_a_host_that_git_names_is_restored_too() -> None:
     port = owned("service", "argocd-controller", "externalName", type="ExternalName", externalName="db.example")
     first, *_ = warnings(port, "dependency-latency", {"ports": [5432]})
-    assert first.startswith("Argo CD manages spec.externalName on this service: with selfHeal, it restores the field")
+    assert first.startswith(
+        "Argo CD manages spec.externalName on this service and restores the field within seconds if selfHeal"
+    )
 
 
 def test_an_operator_that_owns_the_target_may_restore_the_field_too() -> None:
@@ -58,7 +60,7 @@ def test_an_operator_that_owns_the_target_may_restore_the_field_too() -> None:
     kind, fault, _ = port.prepare("scale-down")
     levels = [Level(name, "web", {}) for name in ("Kafka", "Namespace")]
     (found,) = kind.warnings(replace(fault, target=replace(fault.target, levels=levels)))
-    assert found.startswith("Kafka web owns this deployment: its operator may restore spec.replicas")
+    assert found.startswith("Kafka web owns this deployment: the owner's controller may restore spec.replicas")
     assert not list(kind.warnings(replace(fault, target=replace(fault.target, levels=levels[1:]))))
 
 

@@ -193,7 +193,7 @@ def test_a_taint_that_somebody_changed_is_kept() -> None:
 def test_no_execute_is_refused_if_a_pod_would_not_come_back() -> None:
     static, tolerant = tolerant_pod("static", group="", mirror=True), tolerant_pod("tolerant", ANY, group="")
     assert node().prepare("node-taint", NO_EXECUTE, [static, tolerant])
-    with pytest.raises(Refused, match="would remove pod shop/bare permanently"):
+    with pytest.raises(Refused, match="pod shop/bare, which has no controller"):
         node().prepare("node-taint", NO_EXECUTE, [static, tolerant_pod("bare", group="")])
 
 
@@ -203,7 +203,7 @@ def test_no_execute_takes_effect_once_all_pods_that_do_not_tolerate_it_have_left
     kind, fault, _ = port.inject("node-taint", NO_EXECUTE, [web, cart, logs])
     result = kind.observe(fault)
     assert (result.holds, result.under_way) == (False, True)
-    assert result.detail == "tainted, marked; 0 of 2 pods evicted, 2 stay: 2 of shop/Deployment/web"
+    assert result.detail == "tainted, marked; 0 of 2 pods evicted, 2 remaining: 2 of shop/Deployment/web"
     port.pods = [replace(cart, facts={**cart.facts, "terminating": True}), logs]
     result = kind.observe(fault)
     assert (result.holds, result.detail) == (True, "tainted, marked; 2 pods evicted, 1 tolerate the taint")

@@ -83,18 +83,21 @@ def test_pod_failure_breaks_every_container_and_restores_those_that_nobody_else_
     assert (result.holds, result.detail) == (True, "app is waiting (ImagePullBackOff); side has restarted (3 restarts)")
 
     port.obj["spec"]["containers"][1]["image"] = "side:2"
-    assert "1 of 2 images restored; side changed by another writer" in kind.revert(fault, mark).detail
+    assert (
+        "1 of 2 images restored; another user or controller changed the image of side"
+        in kind.revert(fault, mark).detail
+    )
     assert [container["image"] for container in port.obj["spec"]["containers"]] == ["app:1", "side:2"]
 
 
 @pytest.mark.parametrize(("name", "params"), [("container-kill", {}), ("exec", SYNC)])
 def test_only_a_running_container_gets_a_command_and_only_while_commands_are_on(name: str, params: Json) -> None:
     port = Pod()
-    with pytest.raises(Refused, match="has no container 'other'; it has app, side"):
+    with pytest.raises(Refused, match="has no container 'other'; available: app, side"):
         port.prepare(name, {**params, "container": "other"})
     kind, fault, mark = port.prepare(name, params)
     port.set_status("app", state={"waiting": {"reason": "CrashLoopBackOff"}})
-    with pytest.raises(Refused, match="its container app is not running"):
+    with pytest.raises(Refused, match="container app is not running"):
         kind.inject(fault, mark)
     port.exec_enabled = False
     with pytest.raises(Refused, match="commands are off"):
@@ -123,14 +126,14 @@ def test_the_exit_code_tells_whether_the_signal_was_sent() -> None:
             Pod(CommandResult(code, f"exit code {code}")).inject("container-kill")
 
 
-NOT_RESTARTED = r"app may not be restarted afterwards \(restartPolicy: OnFailure\)"
+NOT_RESTARTED = r"app might not restart after the fault \(restartPolicy: OnFailure\)"
 
 
 @pytest.mark.parametrize(
     ("spec", "reason"),
     [
-        ({"shareProcessNamespace": True}, "share a process namespace"),
-        ({"hostPID": True}, "share a process namespace"),
+        ({"shareProcessNamespace": True}, "process namespace is shared"),
+        ({"hostPID": True}, "process namespace is shared"),
         ({"restartPolicy": "OnFailure"}, NOT_RESTARTED),
         ({"containers": [{"name": "app", "restartPolicy": "OnFailure"}]}, NOT_RESTARTED),
         ({"restartPolicy": "Never", "containers": [{"name": "app", "restartPolicy": "Always"}]}, ""),
@@ -160,7 +163,7 @@ def test_exec_runs_the_configured_command_and_ignores_labels() -> None:
 
 def test_exec_does_not_know_what_a_failed_command_did_and_nothing_undoes_it() -> None:
     assert not RunCommand.replaces, "so it needs safety.allow_irreversible"
-    with pytest.raises(Unknown, match="its effect is unknown"):
+    with pytest.raises(Unknown, match="effect is unknown"):
         Pod(CommandResult(3, "it failed")).inject("exec", SYNC)
 
 

@@ -86,7 +86,7 @@ def test_a_revert_removes_our_toxic_and_names_what_others_did_meanwhile() -> Non
     for part in (
         "left in place: new",
         "removed by another client: theirs",
-        "disabled by another client and left disabled",
+        "the revert did not re-enable it",
     ):
         assert part in detail
     port.proxy = None

@@ -82,12 +82,12 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (configmap(), {"key": "z"}, "has no key z"),
         (configmap(), {"key": "a", "change": "break"}, "use set, remove, empty or dns"),
         (configmap(), {"key": "a", "change": "set"}, "`value` is required with `change: set`"),
-        (configmap(), {"key": "a", "value": "1"}, "already has that value"),
+        (configmap(), {"key": "a", "value": "1"}, "already has the requested value"),
         (configmap(), {"key": "a", "value": 2}, "value is 2; use text"),
-        (configmap(), {"key": "a", "change": "dns"}, "contains no URL"),
+        (configmap(), {"key": "a", "change": "dns"}, "`change: dns` found no URL"),
         (configmap(data={}, binaryData={"a": "AAEC"}), {"key": "a", "change": "dns"}, "use set, remove or empty"),
         (configmap(immutable=True), KEY, "is immutable"),
-        (configmap({"name": "kube-root-ca.crt"}), KEY, "Kubernetes would restore it"),
+        (configmap({"name": "kube-root-ca.crt"}), KEY, "Kubernetes manages this ConfigMap and would undo the change"),
     ],
     "secret-fault": [
         (secret(immutable=True), KEY, "is immutable"),
@@ -96,19 +96,19 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (secret(metadata={"labels": {RUN_LABEL: "run-0"}}), KEY, "is a backup"),
         (secret(DOCKER, ".dockerconfigjson"), {"key": ".dockerconfigjson", "change": "remove"}, "needs a JSON object"),
         (secret(DOCKER, ".dockerconfigjson"), {"key": ".dockerconfigjson", "value": "x"}, "needs a JSON object"),
-        (secret(SSH, "ssh-privatekey"), {"key": "ssh-privatekey"}, "needs ssh-privatekey"),
+        (secret(SSH, "ssh-privatekey"), {"key": "ssh-privatekey"}, "non-empty ssh-privatekey"),
         (secret(BASIC, "password"), {"key": "password", "change": "remove"}, "needs a username or password"),
     ],
     "dns-fault": [
-        (service(), {"to": "Db.example"}, "use a host name"),
-        (service(), {"to": "x" * 64}, "use a host name"),
+        (service(), {"to": "Db.example"}, "must be a valid host name"),
+        (service(), {"to": "x" * 64}, "must be a valid host name"),
         (service(), {"to": "db.example"}, "already points to db.example"),
-        (service(type="ClusterIP"), {}, "not to a host"),
+        (service(type="ClusterIP"), {}, "not an ExternalName Service"),
     ],
     "dependency-latency": [
         (service(), {"latency": -1, "ports": [443]}, "latency is -1"),
         (service(), {"ports": "443"}, r"ports is '443'; use a list of whole numbers, such as \[443\]"),
-        (service(), {"ports": [443], "cluster_domain": "a b"}, "cluster_domain is 'a b'; use a host name"),
+        (service(), {"ports": [443], "cluster_domain": "a b"}, "`cluster_domain` .* host name, got 'a b'"),
         (service(), {"ports": [25], "probe": "smtp"}, "probe is 'smtp'; use http, tls"),
         (service(type="ClusterIP"), {}, "routes to pods, .* use service-latency"),
         (
@@ -121,8 +121,8 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
             {},
             r"does not allow slowing down db.other; add it to platforms.kubernetes.proxy_pods.hosts: \[db.other\]",
         ),
-        (service(), {}, r"does not list any ports; add .* spec.ports, or set params: {ports: \[443\]}"),
-        (service(ports=[{"port": 53, "protocol": "UDP"}]), {}, "port 53 is UDP, and proxy pods carry only TCP"),
+        (service(), {}, r"does not list any ports; .* spec.ports, .*`ports: \[443\]`"),
+        (service(ports=[{"port": 53, "protocol": "UDP"}]), {}, "port 53 is UDP, but proxy pods support only TCP"),
         (service(), {"ports": [8474]}, "port 8474 is reserved"),
     ],
     "job-suspend": [
@@ -138,17 +138,20 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (
             leads_to("menu", ownerReferences=[CANARY]),
             {},
-            "owned by the Canary menu, .* choose a target without an owner",
+            "owned by Canary menu, .* choose a target without an owner",
         ),
         (leads_to("menu", managedFields=[ROLLOUTS]), {}, "Argo Rollouts .* choose a VirtualService that no Rollout"),
-        (mesh(virtual_service(http_route("menu", fault={}))), {}, "has a fault in /spec/http/0/fault"),
+        (mesh(virtual_service(http_route("menu", fault={}))), {}, "configures fault injection at /spec/http/0/fault"),
         (
             mesh(virtual_service(http=[], tcp=[http_route("menu")])),
             {},
-            "no HTTP route .* choose a VirtualService with",
+            "HTTP routes .* none were found; choose a VirtualService with",
         ),
         (mesh(virtual_service({"delegate": {"name": "other"}})), {}, "to the VirtualService shop/other; target that"),
-        *((leads_to(host), {}, f"it routes to {host}, .* in its own namespace") for host in ("a.till", "db.example")),
+        *(
+            (leads_to(host), {}, f"a route points to {host}, .* in the VirtualService's namespace")
+            for host in ("a.till", "db.example")
+        ),
         (
             leads_to("held", service_of("held", {"simian-army/held": "true"})),
             {},
@@ -159,13 +162,13 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (
             leads_to("menu", gateway_route("HTTPRoute", "menu", {"kind": "Service", "name": "menu"})),
             {},
-            "the httproute menu applies to the same Service",
+            "httproute menu applies to the same Service",
         ),
-        (applies_to("Gateway"), {}, "it applies to a Gateway, .* name only HTTPRoutes and GRPCRoutes"),
+        (applies_to("Gateway"), {}, "the policy applies to a Gateway, .* name only HTTPRoutes and GRPCRoutes"),
         (mesh(traffic_policy(targetSelectors=[{"kind": "HTTPRoute"}])), {}, "routes selected by label"),
         (applies_to("HTTPRoute"), {}, "applies to the httproute menu, which does not exist"),
         *(
-            (applies_to("HTTPRoute", gateway_route("HTTPRoute", "menu", **backend)), {}, f"points to the {name}")
+            (applies_to("HTTPRoute", gateway_route("HTTPRoute", "menu", **backend)), {}, f"points to {name}")
             for backend, name in (({"namespace": "till"}, "Service till/menu"), ({"kind": "Backend"}, "Backend shop/"))
         ),
         *(
@@ -182,7 +185,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (workload(), {"to": True}, "to is True; use a whole number or text"),
         (workload("deployment", autoscaler(3)), {"to": 2}, "HPA hpa would immediately scale back up from 2 to 3"),
         (workload("deployment", KEDA), {}, r"KEDA \(HPA hpa\) would scale up from 0 automatically; pause KEDA first"),
-        (workload("statefulset", **DELETES_CLAIMS), {}, "would be deleted with their data"),
+        (workload("statefulset", **DELETES_CLAIMS), {}, "would delete PVCs and their data"),
     ],
     "rollout-restart": [
         (workload(paused=True), {}, "paused"),
@@ -193,12 +196,12 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "pod-evict": [(pod(LEAVING), {}, "pod shop/web: the pod is already being deleted")],
     "pod-delete": [(pod(), {"grace": grace}, "whole number of seconds") for grace in (-1, "3", True)],
     "pod-failure": [
-        (pod(), {"container": "other"}, "has no container other; it has app"),
+        (pod(), {"container": "other"}, "has no container other; available containers: app"),
         (pod(), {"image": "app:1"}, "already has the image app:1"),
-        (pod(), {"image": " "}, "use the name of an image"),
+        (pod(), {"image": " "}, "image ' ' must not be empty"),
         (pod(LEAVING), {}, "already being deleted"),
-        (pod({"annotations": {"kubernetes.io/config.mirror": "x"}}), {}, "the file on its node"),
-        (pod(restartPolicy="Never"), {}, r"app may not be restarted afterwards \(restartPolicy: Never\)"),
+        (pod({"annotations": {"kubernetes.io/config.mirror": "x"}}), {}, "in its manifest file on the node"),
+        (pod(restartPolicy="Never"), {}, r"app might not restart after the fault \(restartPolicy: Never\)"),
     ],
     "cpu-hog": [
         (
@@ -222,10 +225,10 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (
             pod(policies=[policy("Ingress")]),
             {},
-            "front already selects the pod for ingress.* not block .* direction: egress$",
+            "front already selects the pod for ingress.* fail to block .* direction: egress$",
         ),
         (pod(policies=[policy("Egress")]), {"peers": {"app": "a"}}, "for egress.* would allow .* direction: ingress$"),
-        (pod(policies=[policy("Ingress", "Egress")]), {}, "for ingress and egress, .* that policy allows$"),
+        (pod(policies=[policy("Ingress", "Egress")]), {}, "for ingress and egress, .* the existing one allows$"),
     ],
     "node-cordon": [(node(unschedulable=True), {}, "already cordoned")],
     "node-drain": [(node(), {"grace": "3"}, "whole number of seconds")],

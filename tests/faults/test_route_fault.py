@@ -37,7 +37,7 @@ def test_faults_are_removed_wherever_somebody_moved_them_to() -> None:
         http_route("menu", fault={"delay": {}}),
     ]
     assert reverted.holds
-    assert "removed from /spec/http/0/fault; 1 changed by another writer" in reverted.detail
+    assert "removed from /spec/http/0/fault; 1 set by another user or controller" in reverted.detail
 
 
 @pytest.mark.parametrize(

@@ -49,7 +49,7 @@ def test_without_its_backup_the_fault_waits_for_somebody_to_correct_the_value(po
     held = copy.deepcopy(port.obj)
     result = kind.revert(fault, mark)
     assert not result.holds
-    assert f"the Secret shop/{BACKUP}" in result.detail and "restore data.a manually" in result.detail
+    assert f"Secret shop/{BACKUP}" in result.detail and "restore data.a manually" in result.detail
     assert port.obj == held
     port.obj["data"]["a"] = "Ynkg"
     assert kind.revert(fault, mark).holds

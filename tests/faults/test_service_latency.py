@@ -87,7 +87,7 @@ def test_a_service_stays_as_it_is_if_its_proxy_pods_do_not_start(cluster: Cluste
 
 def test_a_hold_in_which_proxy_pods_cannot_start_is_refused_before_it_begins(cluster: Cluster) -> None:
     short = replace(cluster.harness.prepared(), hold=timedelta(seconds=5), undo=None)
-    with pytest.raises(Refused, match="hold is 5 s, which is too short .* set hold to 30s or more"):
+    with pytest.raises(Refused, match="`hold` is 5 s, .* at least 30s"):
         cluster.kind.prepare(short)
 
 
@@ -105,7 +105,7 @@ def test_a_halt_while_its_proxy_pods_start_keeps_a_service_as_it_is(cluster: Clu
     fault = cluster.harness.prepared()
     before = cluster.world.look()
     cluster.may_go_on = lambda: False
-    with pytest.raises(Refused, match="while its proxy pods were starting, the fleet was halted"):
+    with pytest.raises(Refused, match="proxy pod startup was cancelled because the fleet was halted"):
         cluster.kind.inject(fault, cluster.harness.mark(fault))
     assert cluster.world.look() == before
 
@@ -134,9 +134,8 @@ def test_a_revert_restores_the_selector_first_and_then_waits_for_the_last_measur
     during = Measurement(9, 0, 302, 340, proxied=9)
     cluster.status = replace(SLOW, state="ended", during=during, after=Measurement(10, 0, 1.2, 2))
     assert cluster.kind.revert(fault, mark).detail == (
-        "spec.selector restored, proxy pods deleted; asked 300 ms; "
-        "measured p50 1 ms before, 302 ms during (p99 340 ms), 1.2 ms after; "
-        "18 of 18 probe requests, and 80 connections in total, went through its proxy pods; "
+        "spec.selector restored, proxy pods deleted; requested 300 ms; measured p50 1 ms before, 302 ms during (p99 340 "
+        "ms), 1.2 ms after; 80 connections (including 18 of 18 probe requests) went through the proxy pods; "
         "connections opened before the fault bypassed them"
     )
 
@@ -205,7 +204,7 @@ def during(requests: int, failed: int, p50: float, p99: float) -> SidecarStatus:
 
 
 FEW = "measured p50 1 ms before, 1 ms now (p99 2 ms), but there were too few requests to see the effect"
-COUNTED = "; 40 connections went through its proxy pods; connections opened before the fault bypassed them"
+COUNTED = "; 40 connections went through the proxy pods; connections opened before the fault bypassed them"
 
 
 @pytest.mark.parametrize(
@@ -213,28 +212,34 @@ COUNTED = "; 40 connections went through its proxy pods; connections opened befo
     [
         (
             seen({"latency": 300, "jitter": 50, "toxicity": 0.5}, during(60, 0, 1, 340)),
-            (True, "asked 300 ms ± 50 for half of the connections; measured p50 1 ms before, 1 ms now (p99 340 ms)"),
+            (
+                True,
+                "requested 300 ms ± 50 for half of the connections; measured p50 1 ms before, 1 ms now (p99 340 ms)",
+            ),
         ),
         (
             seen({"latency": 300}, during(9, 0, 1, 400)),
-            (False, "asked 300 ms; measured p50 1 ms before, 1 ms now (p99 400 ms), which shows no effect"),
+            (False, "requested 300 ms; measured p50 1 ms before, 1 ms now (p99 400 ms), which shows no effect"),
         ),
         (
             seen({"latency": 300, "toxicity": 0.1}, during(9, 0, 1, 2)),  # nine requests may all be fast by chance
             (
                 True,
-                f"asked 300 ms for 0.1 of the connections; {FEW}",
+                f"requested 300 ms for 10% of connections; {FEW}",
             ),
         ),
         (
             seen({"reset": 0, "bandwidth": 50}, during(9, 9, 0, 0)),
-            (True, "asked at most 50 KB/s, a reset after 0 ms; measured p50 1 ms before, all 9 requests failed now"),
+            (
+                True,
+                "requested at most 50 KB/s, a connection reset after 0 ms; measured p50 1 ms before, all 9 requests failed now",
+            ),
         ),
         (
             seen({"latency": 5, "stream": "both"}, request=None),
             (
                 True,
-                "asked 5 ms in each direction; not measured: its pods have no HTTP readiness probe; set `probe: /PATH`",
+                "requested 5 ms in each direction; not measured: the Service's pods have no HTTP readiness probe; set the `probe` parameter to an HTTP path",
             ),
         ),
     ],
@@ -259,16 +264,21 @@ NONE, OTHER = "which shows no effect", "all 9 requests failed now, which is not 
         ({"reset": 0, "latency": 300}, during(9, 0, 302, 340), False, NONE),
         ({"data_limit": 0}, FAST, False, NONE),
         ({"data_limit": 500}, FAILED, True, "all 9 requests failed now"),
-        ({"data_limit": 500}, FAST, True, "not measured: its probe transfers too little data"),
+        ({"data_limit": 500}, FAST, True, "not measured: the probe transfers too little data to show the effect"),
         ({"jitter": 300, "latency": 0}, FAST, False, NONE),
         ({"jitter": 300, "latency": 0}, during(9, 0, 1, 250), True, "1 ms now (p99 250 ms)"),
         ({"latency": 300}, FAILED, False, OTHER),
         ({"latency": 300, "toxicity": 0.5}, FAILED, False, OTHER),
-        ({"bandwidth": 1}, FAST, True, "not measured: its probe transfers too little data"),
-        ({"bandwidth": 1}, during(9, 1, 1, 2), True, "not measured: its probe transfers too little data"),
+        ({"bandwidth": 1}, FAST, True, "not measured: the probe transfers too little data to show the effect"),
+        (
+            {"bandwidth": 1},
+            during(9, 1, 1, 2),
+            True,
+            "not measured: the probe transfers too little data to show the effect",
+        ),
         ({"bandwidth": 1, "latency": 300}, FAST, False, NONE),
         ({"slice_size": 10}, FAILED, False, OTHER),
-        ({"slow_close": 500}, FAST, True, "not measured: its probe does not wait for a connection to close"),
+        ({"slow_close": 500}, FAST, True, "not measured: the probe does not wait for the connection to close"),
     ],
 )
 def test_only_what_the_toxics_do_to_requests_is_an_effect(
@@ -288,10 +298,10 @@ def test_fast_requests_end_no_fault_because_the_first_ones_may_be_fast_and_a_bus
 
 def test_the_fault_ends_early_if_no_proxy_pod_is_ready_or_slows_down() -> None:
     gone = describe_effect(reports({}, SLOW, ready=0), NOW)
-    assert (gone.detail, gone.under_way) == ("none of its proxy pods is ready", False)
+    assert (gone.detail, gone.under_way) == ("none of the proxy pods is ready", False)
     ended = reports({}, SidecarStatus("ended", "the agent is silent"))
     early, due = describe_effect(ended, NOW), describe_effect(ended, NOW + HOUR)
-    assert (early.detail, early.under_way) == ("its proxy pods have ended the fault: the agent is silent", False)
+    assert (early.detail, early.under_way) == ("the proxy pods have ended the fault: the agent is silent", False)
     assert due.under_way, "the clock of their node may be ahead of ours"
 
 

@@ -46,7 +46,7 @@ HELD = {"labels": {marks.LABEL: "true"}}
 
 REFUSED: Sequence[tuple[FakePort, str]] = [
     (service(type="ExternalName", selector=None), "spec.type is ExternalName: .*; use dependency-latency"),
-    (service(clusterIP="None"), "spec.clusterIP is None: it is headless"),
+    (service(clusterIP="None"), "spec.clusterIP is None: the Service is headless"),
     (service(selector=None), "spec.selector is not set"),
     (service(ports=[{"port": 53, "protocol": "UDP"}]), "port 53 is UDP"),
     (service(sessionAffinity="ClientIP"), "spec.sessionAffinity is ClientIP: .* set this field to None"),
@@ -55,34 +55,37 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     (service(trafficDistribution="PreferClose"), "spec.trafficDistribution is PreferClose"),
     (
         annotated("service.kubernetes.io/topology-mode", "Auto"),
-        "topology-mode is Auto: its traffic would leave the zone",
+        "topology-mode is Auto: proxied traffic would cross zones",
     ),
     (service(publishNotReadyAddresses=True), "spec.publishNotReadyAddresses is True"),
     (
         annotated("cloud.google.com/neg-status", '{"network_endpoint_groups": {"80": "k8s1-a"}}'),
-        "its load balancer targets pods",
+        "the load balancer targets pods",
     ),
     (service({"name": "kubernetes", "namespace": "default"}), "the cluster itself depends on this Service"),
     (service({"namespace": "kube-system"}), "the cluster itself depends on this Service"),
     (service({"name": "policy"}), "the API server calls this Service .validating webhook policy."),
-    (service(selector={"app": "web", "rollouts-pod-template-hash": "1"}), "Argo Rollouts changes its selector"),
+    (
+        service(selector={"app": "web", "rollouts-pod-template-hash": "1"}),
+        "Argo Rollouts manages this Service's selector",
+    ),
     (
         service({"ownerReferences": [{"apiVersion": "flagger.app/v1beta1", "kind": "Canary", "name": "web"}]}),
-        "Flagger changes its selector for Canary web",
+        "Flagger .Canary web. manages this Service's selector",
     ),
     (service(HELD), "another fault is already active"),
-    (with_pods(), "none of its 0 pods .app=web. is ready"),
-    (with_pods(pod(ready="False")), "none of its 1 pods .app=web. is ready"),
+    (with_pods(), "none of the Service's 0 pods .app=web. is ready"),
+    (with_pods(pod(ready="False")), "none of the Service's 1 pods .app=web. is ready"),
     (with_pods(pod("istio-proxy")), "pod web-1 runs istio-proxy, .* use route-fault"),
     (with_pods(pod(initContainers=[{"name": "linkerd-proxy"}])), "use Linkerd's fault injection"),
     (with_pods(pod(metadata={"annotations": {"ambient.istio.io/redirection": "enabled"}})), "Istio's ambient mesh"),
     (with_pods(pod(hostNetwork=True)), "uses the host network"),
     (
         with_pods(pod(readinessGates=[{"conditionType": "target-health.elbv2.k8s.aws/a"}])),
-        "target-health.* its load balancer",
+        "target-health.* the load balancer",
     ),
-    (with_pods(pod(), pod(port=9090)), "port 80 targets http, which is 8080 and 9090 in its pods"),
-    (service(ports=[{"port": 80, "targetPort": "web"}]), "port 80 targets web, which does not exist in its pods"),
+    (with_pods(pod(), pod(port=9090)), "port 80 has targetPort http, .* 8080 and 9090"),
+    (service(ports=[{"port": 80, "targetPort": "web"}]), "port 80 has targetPort web, which is not defined"),
     (service(ports=[{"port": 80, "targetPort": 8474}]), "port 80 targets port 8474, which toxiproxy uses"),
     (with_policies(DENY_ALL), "NetworkPolicy deny prevents proxy pods from calling the Service's pods"),
     (
@@ -146,9 +149,9 @@ def test_warnings_say_what_else_changes_for_an_accepted_service() -> None:
         return "; ".join(ServiceLatency(port).warnings(Fault("service-latency", port.target(), params)))
 
     assert warnings(service(type="LoadBalancer"), probe="/healthz") == (
-        "its pods will see proxy pod addresses instead of client addresses (spec.type is LoadBalancer)"
+        "the Service's pods will see proxy pod IPs instead of client IPs (spec.type is LoadBalancer)"
     )
-    assert warnings(service()).startswith("nothing will be measured")
+    assert warnings(service()).startswith("latency will not be measured")
 
 
 def test_all_reasons_are_named_at_once() -> None:

@@ -65,7 +65,7 @@ def test_one_fault_has_all_toxics_of_toxiproxy_in_both_directions() -> None:
         ({"latency": 60_001}, "latency is 60001; use a whole number of milliseconds from 0 to 60000"),
         ({"latency": True}, "latency is True"),
         ({"latency": 100, "jitter": -5}, "jitter is -5"),
-        ({"latency": 0}, "latency and jitter are 0; at least one"),
+        ({"latency": 0}, "latency and jitter are both 0; at least one"),
         ({"bandwidth": 0}, "bandwidth is 0; use a whole number of KB/s from 1 to"),
         ({"reset": 2000}, "reset is 2000; use a whole number of milliseconds from 0 to 1000"),
         ({"slice_delay": 5}, "slice_delay has no effect without `slice_size`"),
@@ -91,7 +91,7 @@ def test_a_share_of_timeouts_warns_that_all_connections_end_with_it() -> None:
     def warnings(**params: Any) -> list[str]:
         return list(toxic_warnings(Fault("proxy-latency", PROXY, params)))
 
-    assert "toxiproxy closes all connections, not only the affected ones" in warnings(timeout=0, toxicity=0.1)[0]
+    assert "toxiproxy closes all connections, even unaffected ones" in warnings(timeout=0, toxicity=0.1)[0]
     assert warnings(timeout=0) == warnings(toxicity=0.1) == []
 
 

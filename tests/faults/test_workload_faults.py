@@ -37,7 +37,7 @@ def test_a_deployment_is_scaled_down_once_only_the_wanted_pods_are_left() -> Non
     port = workload()
     kind, fault, _ = port.inject("scale-down", {"to": 2})
     result = kind.observe(fault)
-    assert (result.holds, result.under_way, result.detail) == (False, True, "5 of 5 pods remain; the goal is 2")
+    assert (result.holds, result.under_way, result.detail) == (False, True, "5 of 5 pods remaining (desired: 2)")
     port.obj["status"]["replicas"] = 2
     assert kind.observe(fault).holds
 
@@ -49,7 +49,7 @@ def test_a_statefulset_is_scaled_down_once_its_first_pod_is_terminating() -> Non
     assert kind.observe(fault).under_way
     pods[-1]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     result = kind.observe(fault)
-    assert (result.holds, result.detail) == (True, "4 of 5 pods remain; the goal is 2")
+    assert (result.holds, result.detail) == (True, "4 of 5 pods remaining (desired: 2)")
 
 
 @pytest.mark.parametrize(("minimum", "name", "to"), [(2, "web", 2), (None, "web", 2), (3, "web", 0), (3, "other", 2)])
@@ -103,7 +103,7 @@ def test_a_mark_that_a_refused_fault_left_for_a_moment_may_have_been_copied() ->
         kind.inject(fault, mark)
     assert port.nearby["replicaset"][0]["metadata"]["annotations"] == {"kept": "yes"}
     port.obj["metadata"]["generation"] = 2
-    with pytest.raises(Unknown, match="may still copy the mark"):
+    with pytest.raises(Unknown, match="may still copy the annotation"):
         kind.inject(fault, mark)
 
 
@@ -142,7 +142,7 @@ def test_a_restart_changes_the_pod_template_that_was_checked_once() -> None:
     port = workload()
     kind, fault, mark = port.prepare("rollout-restart")
     port.obj["metadata"]["generation"] = 2
-    with pytest.raises(Conflict, match="generation 2, not 1"):
+    with pytest.raises(Conflict, match="generation 1 -> 2"):
         kind.inject(fault, mark)
     port.obj["metadata"]["generation"] = 1
     kind.inject(fault, mark)
@@ -164,7 +164,7 @@ def test_a_job_is_suspended_once_no_pod_is_active() -> None:
     assert FaultOptions.of(kind).stopped_by(fault) == "nobody"
     assert kind.blast_radius(fault) == Selector("pod", ("shop",), "app=web")
     result = kind.observe(fault)
-    assert (result.holds, result.under_way, result.detail) == (False, True, "suspended, 2 pods are active")
+    assert (result.holds, result.under_way, result.detail) == (False, True, "the Job is suspended (active pods: 2)")
     port.obj["status"] = {"active": 0, "conditions": [{"type": "Suspended", "status": "True"}]}
     assert kind.observe(fault).holds
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from simian_army.core.reasons import Code
 from simian_army.core.values import replace
 from simian_army.engine.early_end import MAX_HALT_UNKNOWN
 from simian_army.engine.hold import FaultHolder
@@ -52,4 +53,5 @@ def test_a_source_may_fail_for_a_while() -> None:
         assert faults.after(4) == {"a", "b", "c"}
     file.error = AWAY
     faults.after(MAX_HALT_UNKNOWN + 4)
-    assert faults.end_reason() == "the file cannot be read, so the fleet may be halted: the disk is gone, for 30 s"
+    assert faults.setup.ledger.events[-1].data["why_code"] == Code.HALT_UNKNOWN
+    assert all(fact in faults.end_reason() for fact in ("the file", "the disk is gone", "30 s"))

@@ -127,7 +127,7 @@ def test_members_that_stay_worse_after_a_harmless_fault_fail_it() -> None:
 
     ended = judge_fault(respond)
     assert (ended.seconds >= HOLD, ended.judgement.recovered, ended.conclusion.result) == (True, None, "broken")
-    assert "did not recover: latency: worse than before in" in ended.conclusion.reason
+    assert "did not recover: latency: 60 of 60 samples" in ended.conclusion.reason
 
 
 def test_thousands_of_metrics_and_samples_stay_small_in_the_ledger() -> None:
@@ -290,8 +290,8 @@ def test_the_others_of_the_group_are_compared_unless_a_control_group_is_given(
 @pytest.mark.parametrize(
     ("query", "message"),
     [
-        ("up", "the same for all members"),
-        ('up{pod="$members"}', "needs the operator =~"),
+        ("up", r"must use \$members"),
+        ('up{pod="$members"}', "must be used with the =~"),
         ('up{pod=~"$members", node="$node"}', "unknown placeholder"),
         ("$members", "only inside a quoted"),
     ],

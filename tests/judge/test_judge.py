@@ -67,7 +67,7 @@ def test_a_guard_that_changes_slowly_needs_more_time() -> None:
 
     problems = Judge([LATENCY]).check_before([slow], [latencies(2)])
 
-    assert problems == ["latency: changes too slowly to be judged in 60 samples; plan at least 84"]
+    assert problems == ["latency: the metric varies too slowly to judge from 60 samples; at least 84 are needed"]
 
 
 def test_two_samples_past_a_hard_limit_stop_the_fault() -> None:
@@ -104,7 +104,7 @@ def test_nothing_passes_without_an_answer_from_every_guard() -> None:
 @pytest.mark.parametrize(
     ("unclear", "worse", "reason"),
     [
-        (2, 0, "8 of 10 metrics are within their thresholds in 60 samples; 2 inconclusive"),
+        (2, 0, "8 of 10 metrics are within their thresholds over 60 samples; 2 inconclusive"),
         (3, 0, "3 of 10 metrics are inconclusive or have no data"),
         (0, 1, "m0 regressed: 99 % higher on affected members"),
     ],

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -74,7 +75,7 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
         ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "in 20 of 60 samples, affected members report a nonzero"),
         ([-1] * 60, [1] * 60, UNCLEAR, "negative in 60 of 60 samples; a percentage of a negative value is meaningless"),
         ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: 5 of the 7 required"),
-        (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, "required, because consecutive samples are correlated and"),
+        (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, "required, because correlated samples"),
     ],
     ids=["of zero", "often of zero", "negative", "few", "alike"],
 )
@@ -84,7 +85,7 @@ def test_the_answer_says_what_keeps_values_from_being_compared(
     done = run_simian("judge", write(tmp_path / "new.csv", new), write(tmp_path / "old.csv", old), cwd=tmp_path)
     said = " ".join(done.stdout.split())
     assert (done.returncode, answer in said, "999" in said) == (code, True, False), said
-    assert ("More samples may be conclusive" in done.stderr) is ("samples:" in said)
+    assert ("More samples may give a conclusive result" in done.stderr) is ("samples:" in said)
 
 
 def test_the_rules_of_kayenta_give_its_score(tmp_path: Path) -> None:
@@ -92,7 +93,7 @@ def test_the_rules_of_kayenta_give_its_score(tmp_path: Path) -> None:
     done = run_simian("judge", new, old, "--kayenta", cwd=tmp_path)
     assert (done.returncode, done.stdout.splitlines()[-1]) == (
         FAIL,
-        "fail: latency regressed: 0.0972 to 0.103 higher on affected members; the score is 0 (at least 95 passes, below 75 fails)",
+        "fail: latency regressed: 0.0972 to 0.103 higher on affected members; the score is 0 (pass: 95 or higher, fail: below 75)",
     )
 
 
@@ -159,16 +160,16 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
     [
         ("time,latency\nmonday,1", "", "new.csv:2: 'monday' is not a valid time"),
         ("time,latency\n1,fast", "", "new.csv:2: 'fast' is not a number: set latency"),
-        ("time,latency\n1,2,3", "", "new.csv:2 has 3 values for 2 columns"),
-        ("1,2\n3,4", "", "new.csv:1 is not a header"),
+        ("time,latency\n1,2,3", "", "new.csv:2 has 3 values, but the header has 2 columns"),
+        ("1,2\n3,4", "", "new.csv:1 is not a valid header"),
         ("time,latncy\n1,2", "", "no metric in common: latncy and latency"),
         ('{"latency": 1}', "", "new.csv is not a list of samples"),
         ("time,latency\n1,2", "--allow latncy=5%", "there is no metric 'latncy'; did you mean latency?"),
         ("time,latency\n1,2", "--allow little", "'little' is not a valid threshold: use 10% for an increase"),
         ("time,latency\n1,2", "--fatal 0.5", "'0.5' is not a valid factor"),
-        ("time,latency\n1,2", "--missing nothing", "'nothing' is not a number: use 0"),
+        ("time,latency\n1,2", "--missing nothing", "'nothing' is not a number: for example, use 0"),
         ("time,latency\n1,2", "--query {$members} --prometheus http://127.0.0.1 --header token", "NAME: VALUE"),
-        ("time,latency\n1,2", "--query up", "the query up is the same for new.csv and old.csv"),
+        ("time,latency\n1,2", "--query up", "the query up does not distinguish new.csv from old.csv"),
         ("time,latency\n1,2", "--query up{a='$members'}", "--query needs a server: use --prometheus"),
         ("time,latency\n1,2", "--cloudwatch AWS/EC2/CPU", "'new.csv' is not a valid list of dimensions"),
     ],
@@ -318,13 +319,15 @@ def test_a_label_stays_text_in_the_log_of_a_pipeline(tmp_path: Path) -> None:
 def test_a_wrong_query_is_a_mistake_of_its_author(tmp_path: Path) -> None:
     answers: dict[str, Callable[[Request], Reply]] = {
         "parse error: unexpected": lambda _: Reply(400, {"status": "error", "error": "parse error: unexpected }"}),
-        "exists in only one group: aggregate the series": by_label("pod", {"$members-1": 0.1, "$members-2": 0.1}),
-        "5001 metrics exceed the limit of 5000": by_label("path", dict.fromkeys(map(str, range(5001)), 0.1)),
+        "labels differ between the compared groups, such as .*: aggregate the series": by_label(
+            "pod", {"$members-1": 0.1, "$members-2": 0.1}
+        ),
+        "5001 series, but the limit is 5000": by_label("path", dict.fromkeys(map(str, range(5001)), 0.1)),
     }
     for message, answer in answers.items():
         with serving(answer) as server:
             done = compare_paths(server.url, tmp_path, "--last", "2m")
-        assert (done.returncode, message in " ".join(done.stderr.split())) == (USAGE, True), done
+        assert (done.returncode, bool(re.search(message, " ".join(done.stderr.split())))) == (USAGE, True), done
 
 
 # --- CloudWatch

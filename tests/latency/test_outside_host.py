@@ -104,7 +104,7 @@ def test_it_is_slow_for_its_clients_and_then_as_fast_as_before(shop: Shop, clien
 
     done = Fleet(tmp_path, shop.node.kubeconfig).simian("once", "slow-database", "--target", f"{SPACE}/database")
     assert done.returncode == 0, done.stdout
-    assert "asked 200 ms; measured p50" in " ".join(done.stdout.split())
+    assert "requested 200 ms; measured p50" in " ".join(done.stdout.split())
     reverted = shop.results(client)[-1].at
     until("cached DNS responses to expire", lambda: shop.results(client, reverted + TTL + 1))
 

@@ -44,8 +44,11 @@ def test_new_connections_are_as_slow_as_asked_and_no_request_fails(shop: Shop, a
     for client in ("new", "kept", "stream"):
         assert errors(shop.results(client, start)) == []
     assert "spec.selector restored, proxy pods deleted" in said
-    measured = re.search(r"measured p50 (\S+) ms before, .* during \(p99 (\S+) ms.*, \S+ ms after; \d+ of \d+", said)
-    assert f"asked {asked} ms" in said and measured, said
+    measured = re.search(
+        r"measured p50 (\S+) ms before, .* during \(p99 (\S+) ms.*, \S+ ms after; \d+ connections \(including \d+ of \d+",
+        said,
+    )
+    assert f"requested {asked} ms" in said and measured, said
     assert float(measured[1]) < asked
     assert share < 1 or float(measured[2]) >= asked
     assert shop.service() == before
@@ -183,6 +186,6 @@ def test_clients_that_connect_during_the_fault_and_stay_are_slow_and_survive_its
 def test_nothing_is_left_of_a_service_that_is_deleted_while_it_is_held(shop: Shop) -> None:
     command = shop.slow_down("2m", latency=100)
     shop.node.kubectl("delete", "service", SERVICE, "-n", SPACE)
-    assert "the service is gone" in command.wait()
+    assert "the Service no longer exists" in command.wait()
     until("the proxy pods to be deleted", lambda: not shop.proxy_pods())
     shop.release("upgrade")

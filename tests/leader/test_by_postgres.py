@@ -97,7 +97,7 @@ def test_fleets_in_one_database_do_not_keep_each_other_out(postgres: Postgres) -
 def test_a_server_that_refuses_connections_is_named_without_its_password() -> None:
     with refusing_port() as port:
         mine = leader(f"postgresql://boss:{PASSWORD}@127.0.0.1:{port}/none?sslmode=prefer")
-        with pytest.raises(NotLeader, match="check that the ledger's server is running") as refused:
+        with pytest.raises(NotLeader, match="check that the PostgreSQL server is running") as refused:
             mine.acquire()
         with pytest.raises(LedgerError) as unknown:
             mine.is_held()

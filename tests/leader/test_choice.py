@@ -45,7 +45,7 @@ def test_outside_a_cluster_it_is_beside_the_ledger(tmp_path: Path) -> None:
     assert isinstance(lease(loaded).store, FileLeaseStore)
     served = lease(loaded, SERVED)
     assert isinstance(served.store, PostgresLeaseStore)
-    assert served.store.place == "the lock of fleet shop in postgresql://boss:***@db/simian"
+    assert served.store.place == "the advisory lock for fleet shop in postgresql://boss:***@db/simian"
     assert "open-sesame" not in repr(served)
 
 
@@ -64,7 +64,7 @@ def test_inside_a_cluster_and_wherever_config_says_so_it_is_a_lease(
 
 def test_a_pod_that_does_not_know_its_namespace_is_told_so_when_it_is_to_lead_and_not_before(tmp_path: Path) -> None:
     made = lease(config(tmp_path, "{context: in-cluster, cluster_uid: u}"))
-    with pytest.raises(NotLeader, match="set this key or SIMIAN_NAMESPACE"):
+    with pytest.raises(NotLeader, match="set this key or the SIMIAN_NAMESPACE environment variable"):
         made.acquire()
 
 
@@ -84,7 +84,7 @@ def test_just_before_a_renewal_there_is_still_time_for_an_act(tmp_path: Path) ->
 @pytest.mark.parametrize(
     ("kubernetes", "more", "expected"),
     [
-        (KUBERNETES, "leader: {duration: 9s}\n", "leader.duration: a request may take up to 5s, .* use 10s or more"),
+        (KUBERNETES, "leader: {duration: 9s}\n", "leader.duration: .* 5s .* use 10s or more"),
         (KUBERNETES, "leader: {duration: 20s, renew: 10s}\n", "leader.duration: .* use 30s or more"),
         (KUBERNETES, "leader: {duration: 2m}\n", "leader.duration: .*1 min"),
         (KUBERNETES, "leader: {renew: 0s}\n", "leader.renew: "),
@@ -92,12 +92,12 @@ def test_just_before_a_renewal_there_is_still_time_for_an_act(tmp_path: Path) ->
         (
             KUBERNETES,
             "  aws: {regions: [eu-west-1], timeout: 55s}\n",
-            "platforms: a request may take up to 58s, .* set a shorter timeout for each platform",
+            "platforms: .* 58s .* set a shorter timeout for each platform",
         ),
         (
             "{embedded: true}",
             "leader: {namespace: chaos}\n",
-            "leader.namespace: a Lease requires a Kubernetes cluster that is not embedded",
+            "leader.namespace: a Lease requires a real .not embedded. Kubernetes cluster",
         ),
     ],
 )

@@ -220,7 +220,7 @@ def test_the_latest_event_decides_whether_it_is_halted(place: Place) -> None:
 
 def test_a_ledger_that_cannot_be_opened_says_why(place: Place, tmp_path: Path) -> None:
     filled(place)
-    with pytest.raises(LedgerError, match="not written with this fleet key"):
+    with pytest.raises(LedgerError, match="not signed with the configured fleet key"):
         opened(place, b"another key altogether")
     with pytest.raises(LedgerError, match="does not exist"):
         opened(File(tmp_path / "nowhere" / "simian.db"))

@@ -155,7 +155,7 @@ def test_a_copy_that_has_gone_on_is_left_alone(old: File, place: Place) -> None:
         ("UPDATE events SET actor = 'nobody' WHERE seq = 7", "row 7: edited"),
         ("DELETE FROM events WHERE seq = 7", "row 7: deleted"),
         ("DELETE FROM events WHERE seq > 1100", "the ledger is truncated"),
-        ("DELETE FROM open_faults WHERE target = 'uid-1'", "open_faults: run r1 on uid-1"),
+        ("DELETE FROM open_faults WHERE target = 'uid-1'", "open_faults: the row for run r1 on uid-1"),
     ],
 )
 def test_a_changed_ledger_is_copied_with_its_problems(old: File, place: Place, change: str, problem: str) -> None:
@@ -172,6 +172,6 @@ def test_a_copy_that_is_not_the_same_is_not_kept(old: File, place: Place, monkey
         insert(connection, name, [row for row in rows if row["seq"] != 7])
 
     monkeypatch.setattr(ledger_copy, "_insert", lose_a_row)
-    with pytest.raises(LedgerError, match="would differ from the original"):
+    with pytest.raises(LedgerError, match="failed verification and was rolled back"):
         copied(old, place)
     assert content(place)["events"] == []

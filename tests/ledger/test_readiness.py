@@ -85,10 +85,11 @@ def test_who_recovered_goes_on_unless_the_harm_may_be_anybodys(
 def test_a_rollout_that_did_harm_waits_for_its_analysis(ledger: SqlLedger) -> None:
     web = Target("kubernetes", "deployment", "uid-web", "web", "shop", WEB, None, {})
     record(ledger, Phase.JUDGED, web, outcome="bad", kind="rollout", group=WEB, scope="shop", detail="it broke")
-    assert str(ask(ledger, "shop/web")) == (
-        "shop/web is not ready: run r1 is waiting for analysis, because rollout on deployment shop/web failed at "
-        "2026-11-23 12:00:00 UTC: it broke."
-    )
+    readiness = ask(ledger, "shop/web")
+    (wait,) = readiness.waits
+    assert (readiness.exit_code, wait.state, wait.run, wait.kind) == (3, "failed", "r1", "rollout")
+    for fact in ("run r1", "rollout on deployment shop/web", "2026-11-23 12:00:00 UTC", "analysis", "it broke"):
+        assert fact in str(readiness)
 
 
 def test_only_the_newest_events_are_searched_for_a_name(ledger: SqlLedger, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -82,7 +82,7 @@ def test_a_damaged_line_is_reported_and_kept_and_the_others_are_written(place: P
         assert [event.target for event in ledger.query()] == ["a", "", "c", ""]
         for number, event in zip((2, 4), ledger.query(phase="stuck"), strict=True):
             assert f"line {number} of" in event.data["detail"]
-            assert "not written with this fleet key" in event.data["detail"]
+            assert "modified, or signed with a different fleet key" in event.data["detail"]
     damaged = spool.path.with_name(f"{spool.path.name}.damaged").read_text()
     assert '"target":"x"' in damaged and '"target":"a"' not in damaged
     assert not spool.waiting()

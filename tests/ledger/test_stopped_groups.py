@@ -84,8 +84,8 @@ def test_a_stopped_group_that_is_not_as_the_events_say_is_found(place: Place, fo
         assert ledger.verify() == []
         place.raw(forgery)
         (problem,) = ledger.verify()
-        assert problem.startswith("lines: run r")
-        assert problem.endswith("does not match the events")
+        assert problem.startswith("lines: the row for run r")
+        assert problem.endswith("does not match the ledger's events")
 
 
 def test_a_ledger_of_the_version_before_is_migrated(place: Place) -> None:

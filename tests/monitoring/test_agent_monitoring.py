@@ -197,7 +197,9 @@ def test_broken_notifiers_and_metrics_stop_no_agent(
         agent.inject()
         agent.wait_for("simian_notices_total", 1, result="retried")
     assert {Phase.INJECTED, Phase.REVERTED} <= {event.phase for event in agent.logged}
-    assert ("no notifications are sent" in [log["event"] for log in logs]) is not is_installed
+    assert (
+        "cannot load the notifier; its notifications will not be sent" in [log["event"] for log in logs]
+    ) is not is_installed
 
 
 def test_a_url_of_an_unknown_service_is_a_mistake_in_the_configuration(shop: Shop) -> None:

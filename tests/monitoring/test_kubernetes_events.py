@@ -60,7 +60,7 @@ def test_a_fault_that_cannot_be_reverted_is_a_warning() -> None:
 def test_the_command_is_whole_however_long_the_rest_is() -> None:
     ((_, message),) = told(run_on(pod("ü" * 2000)))
     assert len(message.encode()) <= LONGEST_MESSAGE
-    assert message.endswith(f"To stop this test for today: {COMMAND}")
+    assert message.endswith(f"To stop this test and opt out for today: {COMMAND}")
 
 
 def test_news_wait_for_a_ledger_that_is_away() -> None:

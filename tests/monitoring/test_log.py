@@ -34,13 +34,16 @@ def selected(name: str, **denials: str) -> dict[str, Any]:
     [
         (
             {"drawn": [selected("pod a", quorum=PDB, halt=""), selected("pod b", quorum="another")]},
-            f"2 denied by quorum, such as pod a: {PDB}",
+            f"2 denied by quorum, for example pod a: {PDB}",
         ),
         (
             {"spared": SPARED},
             f"{'; '.join(f'{9 - n} not eligible by opt-in: no label {n}' for n in range(3))}; 6 more not eligible",
         ),
-        ({"taken": 1, "drawn": [selected("pod a", halt="no")]}, "1 of 1 injected; 1 denied by halt, such as pod a: no"),
+        (
+            {"taken": 1, "drawn": [selected("pod a", halt="no")]},
+            "1 of 1 injected; 1 denied by halt, for example pod a: no",
+        ),
         ({"candidates": 0}, "no candidates found"),
         ({}, "the monkey selected no targets"),
     ],
@@ -56,7 +59,7 @@ def test_reasons_and_names_are_in_the_log() -> None:
     log_event(event(Phase.HALTED))
     configure()  # or what later tests log would go to `out`
     denied, halted = out.getvalue().splitlines()
-    assert f"1 denied by quorum, such as pod a: {PDB}" in denied and '"by": "ann"' not in denied
+    assert f"1 denied by quorum, for example pod a: {PDB}" in denied and '"by": "ann"' not in denied
     assert '"by": "ann"' in halted
 
 

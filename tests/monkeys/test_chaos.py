@@ -76,7 +76,7 @@ def test_the_fault_of_a_target_depends_on_the_seed_alone(seed: int, selected: li
         ({"faults": []}, "faults: [] is not a list of {fault: NAME, weight: N"),
         ({"faults": [DELETE, {}]}, "faults[1].fault: None is not the name of a fault kind"),
         ({"faults": [{"fault": "exec", "wieght": 2}]}, "faults[0]: 'wieght' is not one of fault, weight, params; did you mean weight?"),
-        ({"faults": [{"fault": "exec", "weight": 0}]}, "faults[0].weight: 0 is not a whole number from 1 to 1000000"),
+        ({"faults": [{"fault": "exec", "weight": 0}]}, "faults[0].weight: 0 is not an integer from 1 to 1000000"),
         ({"faults": [{"fault": "exec", "params": 3}]}, "faults[0].params: 3 is not a mapping"),
         ({"faults": [DELETE], "fault": "exec"}, "faults: cannot be combined with `fault`; move `fault` into the `faults` list"),
         ({"labels": "kubemonkey"}, "labels: 'kubemonkey' is not supported; the only valid value is kube-monkey"),

@@ -36,8 +36,11 @@ def broken(monkey: ConformityMonkey, manifest: Any = WEB) -> dict[str, str]:
         ("math.greatest(object.spec.replicas, 1) == math.least([3, 2]) && math.ceil(1.2) == 2.0", None),
         ("math.abs(-1) == 1 && math.sign(-2.5) == -1.0 && math.round(-2.5) == -3.0", None),
         ("base64.encode(b'a') == 'YQ==' && base64.decode('YQ==') == b'a'", None),
-        ("object.metadata.labels.team != ''", "too few (the object has no labels; guard optional fields with has())"),
-        ("object.metadata.name", "too few (the result is string, not true or false)"),
+        (
+            "object.metadata.labels.team != ''",
+            "too few (the object has no field labels; guard optional fields with has())",
+        ),
+        ("object.metadata.name", "too few (the expression must evaluate to a bool, not string)"),
         (
             "object.spec.replicas + 'x' == '2x'",
             "too few (cannot be evaluated: No matching overloads found : _+_(int64, string))",
@@ -68,20 +71,36 @@ def test_what_an_admission_policy_may_say_a_rule_may_say(expression: str) -> Non
 @pytest.mark.parametrize(
     ("expression", "message", "suggestion"),
     [
-        ("request.operation == 'CREATE'", "column 1: there is no request", "the only variable is object"),
-        ("has(object.x) || oldObject == null", "column 18: there is no oldObject", "the only variable is object"),
-        ("variables.size > 1", "column 1: there is no variables", "use [VALUE].all("),
-        ("object.x.find('[0-9]+') == ''", "column 10: there is no find", "use matches()"),
-        ("object.x.all(i, v, v > i)", "column 10: there is no all with two variables", "list.all(item, ...)"),
-        ("[1].transformList(i, v, v) == [1]", "column 5: there is no transformList", "one-variable form"),
-        ("ip(object.spec.x).family() == 4", "column 1: there is no ip", "only the list and quantity"),
+        (
+            "request.operation == 'CREATE'",
+            "column 1: `request` is not defined",
+            "the only available variable is `object`",
+        ),
+        (
+            "has(object.x) || oldObject == null",
+            "column 18: `oldObject` is not defined",
+            "the only available variable is `object`",
+        ),
+        ("variables.size > 1", "column 1: `variables` is not defined", "use [VALUE].all("),
+        ("object.x.find('[0-9]+') == ''", "column 10: `find` is not defined", "use matches()"),
+        ("object.x.all(i, v, v > i)", "column 10: `all` with two variables", "list.all(item, ...)"),
+        ("[1].transformList(i, v, v) == [1]", "column 5: `transformList` with two variables", "one-variable form"),
+        (
+            "ip(object.spec.x).family() == 4",
+            "column 1: `ip` is not defined",
+            "the only supported Kubernetes CEL libraries are list and quantity",
+        ),
         ("isSorted(object.spec.ports)", "column 1: isSorted is called incorrectly", "use VALUE.isSorted()"),
         ("object.l.contains(80)", "column 18: found no matching overload for 'contains'", "use VALUE in LIST"),
         ("object.spec.x.int() > 2", "column 15: int is called incorrectly", "use int(VALUE)"),
-        ("math.greatest(1, 2, 3) > 2", "column 1: math.greatest does not accept these arguments", "as a list"),
-        ("math.sqrt(4.0) > 1.0", "column 1: there is no math.sqrt", "available: math.abs, "),
-        ("size(object.metadata)", "the result is int, not true or false", "add a comparison"),
-        ("c.name == 'x' || object.l.all(c, c.x)", "column 1: there is no c", "the only variable is object"),
+        ("math.greatest(1, 2, 3) > 2", "column 1: math.greatest does not accept these arguments", "use a list"),
+        ("math.sqrt(4.0) > 1.0", "column 1: unknown function math.sqrt", "available: math.abs, "),
+        ("size(object.metadata)", "the expression must evaluate to a bool, not int", "add a comparison"),
+        (
+            "c.name == 'x' || object.l.all(c, c.x)",
+            "column 1: `c` is not defined",
+            "the only available variable is `object`",
+        ),
     ],
 )
 def test_what_only_an_api_server_knows_is_named(expression: str, message: str, suggestion: str) -> None:
@@ -94,14 +113,14 @@ def test_what_only_an_api_server_knows_is_named(expression: str, message: str, s
     ("change", "key", "message"),
     [
         ({"expression": "object.spec >== 2"}, "validations[0].expression", "column 15: Syntax error"),
-        ({"expression": "objct.spec == 2"}, "validations[0].expression", "column 1: there is no objct"),
-        ({"expression": "sice(object) == 2"}, "validations[0].expression", "column 1: there is no sice"),
+        ({"expression": "objct.spec == 2"}, "validations[0].expression", "column 1: `objct` is not defined"),
+        ({"expression": "sice(object) == 2"}, "validations[0].expression", "column 1: `sice` is not defined"),
         (
             {"expression": "object.x == 1 &&\n  x == 2"},
             "validations[0].expression",
-            "line 2, column 3: there is no x",
+            "line 2, column 3: `x` is not defined",
         ),
-        ({"name": "replicas"}, "validations[0].name", "another rule is named replicas"),
+        ({"name": "replicas"}, "validations[0].name", "duplicate rule name replicas"),
         ({"expresion": "true"}, "validations[0].expresion", "unknown key"),
         ({"severity": "bad"}, "validations[0].severity", "'bad' is not a valid severity"),
         ({"name": "Two words"}, "validations[0].name", "'Two words' is not a valid rule name"),
@@ -126,4 +145,4 @@ def test_the_function_in_the_documentation_is_a_rule_and_one_that_raises_is_name
     container = {"name": "app", "image": "web:latest"}
     manifest = {"spec": {"template": {"spec": {"containers": [container]}}}}
     assert broken(ConformityMonkey(), manifest) == {"image-tags": "these use the tag latest: app; write a version"}
-    assert broken(ConformityMonkey())["image-tags"].startswith("the rule failed: KeyError: 'template'")
+    assert broken(ConformityMonkey())["image-tags"].startswith("the rule raised KeyError: 'template'")

@@ -26,7 +26,7 @@ def find(*budgets: BudgetStatus) -> list[Finding]:
     ("changes", "found"),
     [
         ({}, ""),
-        ({"disruptions_allowed": 0}, "allows no evictions, even if all pods are healthy (spec.minAvailable: 2)"),
+        ({"disruptions_allowed": 0}, "(spec.minAvailable: 2) allows no evictions"),
         ({"disruptions_allowed": 0, "min_available": None, "max_unavailable": 0}, "(spec.maxUnavailable: 0)"),
         ({"disruptions_allowed": 0, "current_healthy": 2}, ""),
         ({"disruptions_allowed": None}, ""),

@@ -56,7 +56,7 @@ def test_the_reason_is_what_else_is_written() -> None:
         ({RULE: "runs at night"}, "has no expiry date"),
         ({RULE: "runs at night, until 2027-31-12"}, "2027-31-12 is not a valid date"),
         ({RULE: "until 2027-03-31"}, "the reason is missing"),
-        ({"simian-army/exempt.replica": "x, until 2027-03-31"}, "there is no rule replica; did you mean replicas?"),
+        ({"simian-army/exempt.replica": "x, until 2027-03-31"}, "unknown rule replica; did you mean replicas?"),
         ({"simian-army/exempt": "x, until 2027-03-31"}, "the rule name is missing; use simian-army/exempt.RULE"),
         (
             {"simian-army/exempt-replicas": "x, until 2027-03-31"},
@@ -99,7 +99,7 @@ def test_an_exemption_on_the_namespace_does_not_count_and_is_told_once() -> None
 def test_after_the_last_day_the_rule_counts_and_the_finding_says_why() -> None:
     ((rule, state, detail),) = findings({RULE: "runs at night, until 2027-02-28"})
     assert (rule, state) == ("replicas", "fix")
-    assert detail.endswith("; its exemption expired on 2027-02-28 (runs at night)")
+    assert detail.endswith("; the exemption from this rule expired on 2027-02-28 (runs at night)")
 
 
 @pytest.mark.parametrize(
@@ -124,10 +124,19 @@ def test_of_several_exemptions_the_last_to_end_counts() -> None:
         assert findings({RULE: "old, until 2027-01-01"}, exemptions=exemptions)[0][1] == "exempt"
 
 
+@pytest.mark.parametrize("key", ["rule", "until"])
+def test_exemption_without_required_key_is_rejected(key: str) -> None:
+    exemption = {"rule": "replicas", "reason": "runs at night", "until": "2027-03-31"}
+    del exemption[key]
+    with pytest.raises(ParameterError, match="missing") as caught:
+        ConformityMonkey(exemptions=[exemption])
+    assert caught.value.key == f"exemptions[0].{key}"
+
+
 def test_a_mistake_in_a_configured_exemption_is_explained() -> None:
     exemption = {"rule": "replicas", "reason": "runs at night", "until": "2027-03-31"}
     for change, message in (
-        ({"rule": "replica"}, "there is no rule replica"),
+        ({"rule": "replica"}, "unknown rule replica"),
         ({"until": "soon"}, "soon is not a valid date"),
         ({"reason": " "}, "the reason is missing"),
     ):

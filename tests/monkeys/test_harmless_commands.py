@@ -104,10 +104,10 @@ def test_a_sidecar_that_serves_nobody_needs_no_probe() -> None:
 @pytest.mark.parametrize(
     ("facts", "words"),
     [
-        ({"replicas": 1, "at_once": 0}, "; this change replaces the workload's only pod, so choose a suitable time"),
+        ({"replicas": 1, "at_once": 0}, "; this change replaces the workload's only pod, so plan for downtime"),
         (
             {"replicas": 3, "at_once": 3},
-            "; this change replaces all of the workload's pods at the same time, so choose a suitable time",
+            "; this change replaces all of the workload's pods at the same time, so plan for downtime",
         ),
         ({"replicas": 3, "at_once": 1}, ""),
     ],
@@ -124,7 +124,7 @@ def test_requests_are_left_to_the_owner_and_written_once_pods_have_probes() -> N
     def find_with(container: dict[str, Any], replicas: int = 3) -> Finding:
         return find("resource-requests", replicas=replicas, at_once=1, **{CONTAINERS: [{"name": "db", **container}]})
 
-    assert find_with({}, replicas=1).detail.endswith("replaces the workload's only pod, so choose a suitable time")
+    assert find_with({}, replicas=1).detail.endswith("replaces the workload's only pod, so plan for downtime")
 
     without_probe = find_with({})
     assert without_probe.remedy == ""

@@ -38,7 +38,7 @@ def broken(*faults: PastFault, **history: Any) -> list[str]:
 
 def test_a_workload_that_opted_in_needs_a_clean_fault_now_and_then() -> None:
     (finding,) = find([fault(2, "inconclusive"), fault(40)])
-    assert "no test has passed for 30 days (the last pass was pod-evict, 40 days ago, run run40)" in finding.detail
+    assert "has not passed a test in 30 days (last passed: pod-evict, 40 days ago, run run40)" in finding.detail
     assert finding.remedy == EVICT
     assert broken() == ["untested"]
     assert broken(fault(29)) == broken(opted_in=False) == broken(days=29.0) == broken(days=None) == []
@@ -46,7 +46,7 @@ def test_a_workload_that_opted_in_needs_a_clean_fault_now_and_then() -> None:
 
 @pytest.mark.parametrize("days", [0, 181, "30d", True])
 def test_the_number_of_days_is_checked(days: Any) -> None:
-    with pytest.raises(ValueError, match="untested_days: .* is not a number of days from 1 to 180"):
+    with pytest.raises(ValueError, match="untested_days: .* is not an integer from 1 to 180"):
         ConformityMonkey(untested_days=days)
 
 
@@ -64,7 +64,7 @@ def recoveries(*seconds: float) -> list[PastFault]:
 
 def test_a_recovery_is_slower_only_if_all_of_the_latest_are() -> None:
     (finding,) = find(recoveries(24, 20, 31, 9, 11, 10, 30))
-    assert "recovers from pod-evict in 24 s, compared with 10 s before" in finding.detail
+    assert "pod-evict rose from 10 s to 24 s" in finding.detail
     one_noisy_run, too_few, little = (60, 10, 60, 9, 11, 10, 9), (60, 60, 60, 9, 9, 9), (6, 6, 6, 2, 2, 2, 2)
     assert [find(recoveries(*seconds)) for seconds in (one_noisy_run, too_few, little)] == [[], [], []]
 

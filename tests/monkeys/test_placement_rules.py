@@ -81,7 +81,7 @@ def test_a_problem_is_reported_once_but_each_rule_finds_it_alone() -> None:
 def test_the_advice_fits_the_cause() -> None:
     uneven, too_few = find(workload({"a": 2, "b": 1}, must_stay=2)), find(workload({"a": 1, "b": 1}, must_stay=2))
     assert uneven[0].detail.startswith(
-        "2 of 3 ready pods run on node a, so losing that node leaves too few pods: 2 must stay"
+        "2 of 3 ready pods run on node a, so losing that node would leave too few pods: 2 must stay"
     )
     assert '"topologyKey": "kubernetes.io/hostname"' in uneven[0].remedy
     assert "set spec.replicas: 3" in too_few[0].detail, "on three nodes, two are left"

@@ -57,9 +57,9 @@ def chi_square(counts: Counter[Any]) -> float:
         ("some", "mode: 'some' is not one of fixed: N, fixed-percent: P"),
         ("one-per-group", "mode: 'one-per-group' is not one of"),
         ({"fixed": 1, "fixed-percent": 1}, "is not one of"),
-        ({"fixed": 0}, "mode.fixed: 0 is not a whole number of at least 1"),
-        ({"fixed-percent": 101}, "mode.fixed-percent: 101 is not a whole number from 1 to 100"),
-        ({"random-max-percent": -1}, "mode.random-max-percent: -1 is not a whole number from 1 to 100"),
+        ({"fixed": 0}, "mode.fixed: 0 is not a positive integer"),
+        ({"fixed-percent": 101}, "mode.fixed-percent: 101 is not an integer from 1 to 100"),
+        ({"random-max-percent": -1}, "mode.random-max-percent: -1 is not an integer from 1 to 100"),
     ],
 )
 def test_an_invalid_mode_is_named_with_what_is_allowed(mode: Any, message: str) -> None:

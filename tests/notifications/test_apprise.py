@@ -36,7 +36,7 @@ def test_an_error_says_nothing_of_the_url(
 ) -> None:
     web_hook.answers = [500]
     notifier = AppriseNotifier([web_hook.url(SECRET)])
-    with caplog.at_level(logging.WARNING), pytest.raises(PlatformError, match=r"not accepted by urls\[0\]") as caught:
+    with caplog.at_level(logging.WARNING), pytest.raises(PlatformError, match=r"urls\[0\] failed") as caught:
         notifier.send(NOTICE)
     output = capfd.readouterr()
     assert not caplog.records

@@ -71,5 +71,5 @@ def test_a_list_of_thousands_is_refused_before_it_is_read() -> None:
 
 @pytest.mark.parametrize("text", ["² * * * *", "*/² * * * *", f"{'9' * 5000} * * * *"])
 def test_a_number_that_is_none_is_refused_by_name(text: str) -> None:
-    with pytest.raises(ValueError, match=r"^minute .*(is not between 0 and 59|must be a whole number of at least 1)$"):
+    with pytest.raises(ValueError, match="^minute .*(is not between 0 and 59|must be a positive integer)$"):
         Cron.parse(text)

@@ -106,7 +106,7 @@ def test_deep_nesting_is_refused_with_its_line(text: str) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "message"),
     [
-        ('labels: "tier in (a,b)"', 'zones: ["*", "! eu-west-1a"]', "'! eu-west-1a' excludes nothing"),
+        ('labels: "tier in (a,b)"', 'zones: ["*", "! eu-west-1a"]', "'! eu-west-1a' is not a valid exclusion"),
         ("https://shop.example/a.ics", "https://[shop/a.ics", "the URL has an invalid host or port"),
         ("https://shop.example/a.ics", "https://shop:x/a.ics", "the URL has an invalid host or port"),
         ("sat-sun", f'"{"sat," * 10_000}"', "is too long: the limit is 10000 characters"),

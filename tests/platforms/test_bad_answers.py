@@ -159,7 +159,7 @@ def test_a_change_without_an_answer_in_time_is_unknown_and_is_sent_once(adapter:
 def test_a_change_that_could_not_be_sent_did_not_happen_and_a_redirect_is_not_followed(adapter: Adapter) -> None:
     change = next(iter(adapter.changes.values()))
     with refusing_port() as port, adapter.connect(f"http://127.0.0.1:{port}", clock=FakeClock()) as platform:
-        with pytest.raises(PlatformError, match="cannot be reached") as raised:
+        with pytest.raises(PlatformError, match="cannot be reached|connection failed") as raised:
             change(platform)
         assert not isinstance(raised.value, Unknown)
     with failing(adapter, lambda: Reply(302, "", {"Location": "/elsewhere"})) as (platform, server):

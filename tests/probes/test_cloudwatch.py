@@ -58,7 +58,7 @@ def test_a_raised_alarm_is_a_problem_until_it_is_over(world: World, aws: Aws) ->
     assert not result.fine and not result.doubt
     assert result.words == f"cloudwatch raised: raised in {HOME}/{EU} is ALARM (somebody said so)"
     put_alarms(world, "OK", "raised")
-    assert check(aws, "raised").words == "cloudwatch raised: none of 1 alarms is firing"
+    assert check(aws, "raised").words == "cloudwatch raised: no alarms are firing (1 checked)"
 
 
 def test_an_alarm_without_data_and_a_name_without_an_alarm_are_problems(world: World, aws: Aws) -> None:

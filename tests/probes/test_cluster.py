@@ -42,5 +42,5 @@ def test_a_target_without_a_known_node() -> None:
     probe = NodeProbe(FakeNodes(None), 2.0)
     assert run_probe(probe, instance()).words == "node pressure: not applicable to instances"
     assert run_probe(probe, instance()).fine
-    assert run_probe(probe, pod()).words == "node pressure: the node of pod shop/web-1 is unknown"
+    assert run_probe(probe, pod()).words == "node pressure: cannot determine which node pod shop/web-1 runs on"
     assert not run_probe(probe, pod()).fine

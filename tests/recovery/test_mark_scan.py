@@ -30,10 +30,10 @@ def test_the_mark_of_a_fault_that_the_ledger_holds_open_is_left_to_it(world: Wor
 @pytest.mark.parametrize(
     ("phases", "reason"),
     [
-        ((), "run run, which is not in the ledger"),
-        ((Phase.INTENDED, Phase.DENIED), "took effect late"),
-        ((Phase.INTENDED, Phase.REVERTED), "took effect late"),
-        ((*BEGUN, Phase.FAILED), "took effect late"),
+        ((), "run run, but that run is not in the ledger"),
+        ((Phase.INTENDED, Phase.DENIED), "after the run ended"),
+        ((Phase.INTENDED, Phase.REVERTED), "after the run ended"),
+        ((*BEGUN, Phase.FAILED), "after the run ended"),
     ],
 )
 def test_a_mark_without_an_open_fault_is_reverted(world: World, phases: tuple[Phase, ...], reason: str) -> None:
@@ -100,7 +100,7 @@ def test_a_mark_with_another_key_names_the_fault_that_an_earlier_installation_le
     world.levers.marks["a"] = forge(world)
     world.recover()
     (warning,) = world.warnings()
-    assert f"The mark names the fault 'lever' of fleet '{FLEET}' until " in warning
+    assert f"'lever' (fleet '{FLEET}', deadline " in warning
 
 
 def test_a_mark_that_was_changed_while_its_fault_is_held_changes_nothing_of_the_revert(world: World) -> None:

@@ -12,6 +12,7 @@ from simian_army.core.clock import SystemClock
 from simian_army.core.errors import SimianError
 from simian_army.core.events import INCONCLUSIVE, Phase, Run
 from simian_army.core.payloads import FindingData
+from simian_army.core.reasons import Code
 from simian_army.core.threads import PeriodicTask
 from simian_army.core.values import replace
 from simian_army.recovery.watchdog.record import CheckedRecord
@@ -101,7 +102,8 @@ def test_what_the_watchdog_reverted_is_checked_and_recorded_and_its_record_delet
     world.clock.advance(10)
     world.fault_holder.tick()
     assert world.kind.pulled == set()
-    assert min(reasons(world)) == f"the watchdog reverted it: {PROOF}"
+    ends = [event.data for event in world.ledger.query(phase=Phase.REVERTED)]
+    assert any(end.get("why_code") == Code.BY_WATCHDOG and end["why"].endswith(PROOF) for end in ends)
     assert world.ledger.open_faults() == []
     assert world.records.all() == []
     world.check_that_nothing_more_happens()

@@ -41,7 +41,7 @@ def test_an_old_mark_without_a_record_is_obeyed_only_if_somebody_names_its_run(w
     world.clock.advance(HOLD + OLD.total_seconds() + 1)
     reverted, _, (doubt,) = revert(world)
     assert reverted == ["b"], "only the fleet can write a record"
-    assert "`simian revert r1` to revert the fault" in doubt
+    assert "`simian revert r1`" in doubt
     assert revert(world, "r1") == (["a"], [], ())
 
 
@@ -60,4 +60,4 @@ def test_what_is_not_valid_or_cannot_be_listed_is_a_doubt_and_keeps_no_other_bac
     reverted, _, doubts = revert(world)
     assert reverted == ["a"]
     assert len(doubts) == 4
-    assert "the marks on broken cannot be read: no answer" in doubts
+    assert "cannot scan broken for fault marks: no answer" in doubts

@@ -108,7 +108,11 @@ def test_2000_metrics_with_long_names_and_a_full_history_stay_below_1_mb(samples
 def test_losses_come_first_if_only_they_are_worse() -> None:
     first, second, third = (Html(compared) for compared in Pipeline().release(3, cpu=1, latency=1.05))
     assert first.charts() == ["latency over time", "cpu over time"]
-    assert second.charts()[2:] == third.charts()[:2] == ["latency over the releases", "cpu over the releases"]
+    assert (
+        second.charts()[2:]
+        == third.charts()[:2]
+        == ["cumulative change in latency across releases", "cumulative change in cpu across releases"]
+    )
     assert [path["class"] for path in third.all("path")[:4]] == ["interval", "limit", "values", "bad"]
 
 
@@ -122,7 +126,7 @@ def test_names_stay_text() -> None:
     assert (page.all("script"), page.all("img"), "\u202e" in write_page(compared, "html")) == ([], [], False)
     assert not {"src", "href"} & {key for _, attributes in page.elements for key in attributes}
     assert all(f"{name[:-2]}  {number}" in page.text for number in range(52))
-    assert all(label.startswith(name[:-2]) for label in page.charts())
+    assert all(name[:-2] in label for label in page.charts())
     assert {metric["name"] for metric in data(compared)["metrics"]} == set(factors)
 
 

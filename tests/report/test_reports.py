@@ -94,13 +94,13 @@ def test_a_failed_report_says_first_whether_it_is_still_broken(ledger: SqlLedger
     report = recorder.report("run")
     assert (
         report.summary
-        == "The steady state was broken: slow. The problem began during the fault, and was still ongoing when measurement ended, 2 s after the fault."
+        == "The steady state was broken: slow. The problem began during the fault, and was still ongoing at the last sample, 2 s after the fault ended."
     )
     assert [step.text.partition(".")[0] for step in report.advice] == [
-        "Check now whether health page shop has recovered",
-        "Check now whether shop/web is healthy",
+        "Check whether health page shop has since recovered",
+        "Check whether shop/web is healthy now",
         "Find and fix the cause",
-        "Record the cause to allow faults on this workload again",
+        "To allow faults on this workload again, record the cause of the failure",
     ]
 
 
@@ -241,10 +241,10 @@ def test_a_game_day_shows_the_steady_state_of_the_step_that_broke_it(ledger: Sql
     assert ([probe.result for probe in first.probes], first.status) == (["broken"], "failed")
     assert [item.stage for item in first.probes[0].measured] == ["during", "after"]
     assert [step.text for step in report.advice] == [
-        "Check now whether health page shop has recovered",
-        "Check now whether shop/web is healthy",
+        "Check whether health page shop has since recovered",
+        "Check whether shop/web is healthy now",
         "Find and fix the cause. The fault may not be the cause, because the errors continued after it ended",
-        "Record the cause to allow faults on this workload again",
+        "To allow faults on this workload again, record the cause of the failure",
     ]
     assert (second.name, second.status) == ("Step 2: A node is lost", "skipped")
     xml = write(report, Format.JUNIT)
@@ -334,7 +334,7 @@ def test_a_period_names_the_workloads_that_were_refused_every_time(ledger: SqlLe
 
 def test_an_empty_ledger_does_not_show_that_no_fault_was_injected(ledger: SqlLedger) -> None:
     assert read_period(ledger, NOON, NOON, "shop").summary.startswith(
-        "This ledger is empty. If your agent runs in a cluster"
+        "This ledger is empty. If the agent runs in a cluster"
     )
     Recorder(ledger).record("run", Phase.FIRED)
     assert read_period(ledger, NOON, NOON, "shop").summary == "No fault was injected."

@@ -40,7 +40,7 @@ def test_the_reason_for_allowing_has_every_limit() -> None:
     assert allowed(check(limits)) == (
         "0 of 3 allowed faults are active (concurrent); 0 of 20 allowed faults started in the last 24 h (per_day); "
         "0 of 1 allowed faults are active in shop/Deployment/web (per_group); "
-        "34% of 10 pods in shop/Deployment/web allows 3 faults at a time, and 0 other faults are active (max_percent); "
+        "a limit of 34% of 10 pods in shop/Deployment/web allows 3 faults at a time, and 0 other faults are active (max_percent); "
         "there was no earlier fault in shop/Deployment/web, and the cooldown is 1 h (cooldown)"
     )
     assert allowed(check(Limits())) == "not applicable: no limit is set"
@@ -68,8 +68,8 @@ def test_a_full_limit_of_the_fleet_denies_every_target(limits: Limits, recent: A
         (Limits(per_namespace=1), open_fault(), "1 of 1 allowed faults are active in namespace shop (per_namespace)"),
         (Limits(per_zone=1), open_fault(zone=["a"]), "1 of 1 allowed faults are active in zone a (per_zone)"),
         (Limits(per_zone=1), open_fault(), "1 of 1 allowed faults are active in zone a, 1 of them in an unknown zone (per_zone)"),
-        (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"19% of 10 pods in {WEB} allows 1 fault at a time, and 1 other fault is active (max_percent)"),
-        (Limits(max_percent_namespace=25), open_fault(), "25% of 7 pods in namespace shop allows 1 fault at a time, and 1 other fault is active (max_percent_namespace)"),
+        (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"a limit of 19% of 10 pods in {WEB} allows 1 fault at a time, and 1 other fault is active (max_percent)"),
+        (Limits(max_percent_namespace=25), open_fault(), "a limit of 25% of 7 pods in namespace shop allows 1 fault at a time, and 1 other fault is active (max_percent_namespace)"),
         (Limits(cooldown=HOUR), attempt(ago=HOUR / 2), f"the last fault in {WEB} started 30 min ago, and the cooldown is 1 h, until Wed 2026-03-04 13:30 CET (cooldown)"),
     ],
     ids=["group", "namespace", "zone", "unknown zone", "share of a group", "share of a namespace", "cooldown"],
@@ -88,7 +88,7 @@ def test_all_full_limits_are_named() -> None:
     assert names == ["(concurrent)", "(per_day)", "(per_group)", "(max_percent)", "(cooldown)"]
     assert verdict.fix and verdict.fix.text.split("; ") == [
         "wait, or raise per_day",
-        f"run 100 or more pods of {WEB}, or exclude the group from faults",
+        f"scale {WEB} to at least 100 pods, or exclude the group from faults",
         "wait until Wed 2026-03-04 14:00 CET",
         "wait until an active fault ends",
     ]
@@ -138,8 +138,9 @@ def test_of_a_workload_max_percent_counts_the_pods_that_stop() -> None:
         )
 
     five = Health(True, 5, 5, "")
-    assert f"40% of 5 pods in {WEB} allows 2 faults at a time; this fault stops 2, and 0 other faults" in allowed(
-        restart(2, five)
+    assert (
+        f"40% of 5 pods in {WEB} allows 2 to be stopped at a time; this fault stops 2, and 0 other faults"
+        in allowed(restart(2, five))
     )
     assert "this fault stops 3, and 0 other faults are active" in denied(restart(3, five))
     assert "this fault stops 5, and 0 other faults are active" in denied(restart(None, five))
@@ -150,7 +151,7 @@ def test_of_a_workload_max_percent_counts_the_pods_that_stop() -> None:
     for unknown in (None, Health(None, 0, 0, "")):
         assert denied(restart(0, unknown)) == f"the number of pods in {WEB} is unknown (max_percent)"
     stops_others = check(Limits(max_percent=40), target=deployment, blast_radius=(), group_health={})
-    assert allowed(stops_others) == f"not applicable: the fault stops nothing in {WEB} (max_percent)"
+    assert allowed(stops_others) == f"not applicable: the fault stops no pods in {WEB} (max_percent)"
 
 
 def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
@@ -165,7 +166,7 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
     assert verdict.fix and verdict.fix.text == (
         f"spread the pods of {WEB} over more nodes or zones: only 1 may be stopped at a time"
     )
-    assert allowed(drain(3, 10)).endswith("; the fault stops at most 34% of each group (max_percent)")
+    assert allowed(drain(3, 10)).endswith("; the fault stops at most 34% of each affected group (max_percent)")
     verdict = drain(3, 10, 34, open_fault("uid-web-9", WEB))
     assert denied(verdict) == (
         f"this fault stops 3 of 10 pods of {WEB}, 1 other fault is active there, and the limit of 34% allows only 3 (max_percent)"
@@ -176,7 +177,7 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
     assert allowed(drain(1, 2)), "one of each workload may go"
     assert denied(drain(2, 2))
     assert allowed(drain(1, None))
-    assert "whose size is unknown" in denied(drain(2, None))
+    assert "but the group's size is unknown" in denied(drain(2, None))
     assert denied(drain(1, 20, 0))
     assert allowed(drain(5, 5, 100))
     assert allowed(drain(4, 5, most_unavailable=1))
@@ -246,7 +247,7 @@ def test_the_guard_looks_back_as_far_as_its_longest_limit() -> None:
 def test_max_percent_does_not_count_a_group_on_aws_as_its_own_only_member() -> None:
     member = instance(replaced=True)
     group = replace(member, kind="asg", name="web")
-    assert "not applicable: the fault stops nothing" in allowed(
+    assert "not applicable: the fault causes no loss of capacity" in allowed(
         check(Limits(max_percent=34), target=group, peers=(group,))
     )
     assert "34% of 1 instance" in denied(check(Limits(max_percent=34), target=member, peers=(member,)))

@@ -64,7 +64,7 @@ def test_only_pods_that_a_controller_replaces_are_targets() -> None:
     assert denied(guard(scene(replace(pod(), replaced=False)))).startswith("no controller owns the pod")
     assert (
         denied(guard(scene(pod(group="shop/Node/n1"))))
-        == "the pod is a static pod, owned by its node and not by a controller"
+        == "the target is a static pod, which is managed by the kubelet rather than a controller"
     )
     assert allowed(guard(scene(node()))) == "not applicable: the target is not a pod"
 
@@ -86,7 +86,7 @@ def test_a_fault_that_destroys_something_for_good_must_be_allowed_by_name() -> N
     assert "destroys this target permanently" in denied(guard(scene(instance(), "pod-evict")))
     assert "cannot determine whether odd is reversible" in denied(guard(scene(kind="odd")))
     assert denied(guard(scene(kind="volume-wipe"))) == (
-        "volume-wipe cannot be undone, and it is not in safety.allow_irreversible (empty)"
+        "volume-wipe cannot be undone and is not listed in safety.allow_irreversible (empty)"
     )
     named = IrreversibleGuard(kinds, frozenset({"volume-wipe"}))
     assert allowed(named(scene(kind="volume-wipe"))) == "volume-wipe is in safety.allow_irreversible (volume-wipe)"
@@ -100,7 +100,7 @@ def test_a_target_must_have_a_minimum_age() -> None:
     assert (
         denied(guard(scene(replace(pod(), created=None)))) == "the target's age is unknown, and safety.min_age is 2 h"
     )
-    assert allowed(guard(scene(proxy()))) == "not applicable: a proxy has no known age"
+    assert allowed(guard(scene(proxy()))) == "not applicable: a proxy has no creation time"
     assert allowed(MinAgeGuard()(scene(replace(pod(), created=None)))) == "not applicable: safety.min_age is 0 s"
     assert guard.changes(pod(), NOW) == NOW + HOUR, "when it will be old enough"
     assert guard.changes(pod(), NOW + HOUR) is guard.changes(replace(pod(), created=None), NOW) is None
@@ -132,10 +132,10 @@ def test_no_part_of_simian_army_is_harmed() -> None:
     ("labels", "queries", "reason"),
     [
         ({"on": "no"}, {"annotations": "on=yes,note"}, "do not match on=yes,note (select.annotations): on is 'no', note is missing"),
-        ({"note": ""}, {"annotations": "!note"}, "its annotations do not match !note (select.annotations): note is ''"),
+        ({"note": ""}, {"annotations": "!note"}, "the target's annotations do not match !note (select.annotations): note is ''"),
         ({}, {"namespace_labels": "team=other,tier"}, "the labels of namespace shop do not match team=other,tier (select.namespace_labels): team is 'shop', tier is missing"),
-        ({}, {"owners": ("*", "!deploy*")}, "its top-level owner is Deployment, but select.owners is *, !deploy*"),
-        ({}, {"min_age": 2 * HOUR}, "it is 1 h old, and select.min_age is 2 h"),
+        ({}, {"owners": ("*", "!deploy*")}, "the target's top-level owner is Deployment, but select.owners is *, !deploy*"),
+        ({}, {"min_age": 2 * HOUR}, "is 1 h old, and select.min_age is 2 h"),
     ],
     ids=["annotation", "unwanted annotation", "namespace", "owner", "age"],
 )  # fmt: skip
@@ -211,8 +211,8 @@ def test_a_segment_of_zones_alone_is_not_called_missing() -> None:
         (Segment(version="v=2.*"), pod(), "the target has no label v, so it is not in segment.version (v=2.*)"),
         (Segment(percent=1, salt="x"), pod(), "the target is outside the 1% selected by segment.percent, salt x"),
         (Segment(zones=("eu-1a",)), pod(facts={"places": {"zone": ["eu-1a", "b"]}}), "zone b is not in segment.zones (eu-1a)"),
-        (Segment(zones=("*",)), pod(facts={"places": {"zone": []}}), "the target has no zone, so it is not in segment.zones (*)"),
-        (Segment(zones=("*",)), pod(), "the target's zone is unknown, so it is not in segment.zones (*)"),
+        (Segment(zones=("*",)), pod(facts={"places": {"zone": []}}), "the target has no zone, so the target is not in segment.zones (*)"),
+        (Segment(zones=("*",)), pod(), "the target's zone is unknown, so the target is not in segment.zones (*)"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )  # fmt: skip
@@ -247,9 +247,9 @@ def test_faults_are_injected_only_where_the_configuration_says() -> None:
     guard = IdentityGuard({"kubernetes": frozenset({"5f1c"}), "aws": frozenset({"123456789012"})})
     assert allowed(guard(scene(identity=CLUSTER, dry_run=False))).endswith("matches platforms.kubernetes.cluster_uid")
     for identity, reason in {
-        None: "the identity of kubernetes cannot be read",
-        replace(CLUSTER, platform="aws"): "the connection is to aws, but the target is on kubernetes",
-        replace(CLUSTER, id="9e2b"): f"{SERVER} is 9e2b, but platforms.kubernetes.cluster_uid is 5f1c",
+        None: "cannot identify the connected kubernetes cluster",
+        replace(CLUSTER, platform="aws"): "connected to aws, but the target is on kubernetes",
+        replace(CLUSTER, id="9e2b"): f"the ID of {SERVER} is 9e2b, but platforms.kubernetes.cluster_uid is 5f1c",
     }.items():
         assert denied(guard(scene(identity=identity, dry_run=False)), final=True) == reason
     unset = IdentityGuard()(scene(identity=CLUSTER, dry_run=False))
@@ -335,7 +335,7 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert verdict.fix and verdict.fix.value == "simian revert run-uid-x --force --reason TEXT"
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
-    assert "of other kinds and in other groups" in allowed(guard(scene(recent=[stuck(cart)])))
+    assert "no stuck fault has the same kind or target group" in allowed(guard(scene(recent=[stuck(cart)])))
     assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "all earlier faults were reverted"
     nodes = (node("n1"), node("n2"))
     assert denied(guard(scene(nodes[0], "node-taint", recent=[stuck("", target="uid-n2")], peers=nodes)))
@@ -346,7 +346,7 @@ def test_too_many_stuck_faults_deny_everything() -> None:
     assert allowed(StuckGuard(3)(scene(recent=elsewhere[:2])))
     reason = denied(StuckGuard(3)(scene(recent=elsewhere[:5])), final=True)
     assert reason.startswith(
-        "5 faults could not be reverted, and no new faults start in the fleet once 3 are stuck (max_stuck): kind-0 on "
+        "5 faults could not be reverted, so all new faults are blocked (safety.max_stuck is 3): kind-0 on "
     )
     assert " more" not in reason
     assert denied(StuckGuard(3)(scene(recent=elsewhere)), final=True).endswith("; and 1 more")
@@ -361,18 +361,22 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     guard, cart = RecoveryGuard(), "shop/Deployment/cart"
     verdict = guard(scene(recent=[failed_run()]))
     assert denied(verdict) == (
-        "no new faults in shop/Deployment/web since 2026-01-23 12:00:00 UTC, because run run-uid-x "
-        "(pod-evict on pod uid-x) failed, and the cause has not been recorded: 1 of 4 pods are ready. "
-        "Check that the workload is healthy before you record the cause"
+        "faults in shop/Deployment/web have been blocked since 2026-01-23 12:00:00 UTC, because run run-uid-x "
+        "(pod-evict on pod uid-x) failed, and the cause has not been recorded: 1 of 4 pods are ready. Check that "
+        "the workload is healthy before recording why the run failed"
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "(1 in all) affect other groups" in allowed(guard(scene(recent=[failed_run(cart)])))
+    assert "only other workloads have failed runs awaiting analysis (1 total)" in allowed(
+        guard(scene(recent=[failed_run(cart)]))
+    )
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"
     assert allowed(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(facts=FINISHED),))))
     drain = failed_run("", "uid-n1", also_stopped=(WEB,))
     for target in (pod(), node("n1")):
-        assert denied(guard(scene(target, recent=[drain]))).startswith(f"no new faults in pod uid-n1, {WEB} since ")
+        assert denied(guard(scene(target, recent=[drain]))).startswith(
+            f"faults in pod uid-n1, {WEB} have been blocked since "
+        )
     assert allowed(guard(scene(node("n2"), recent=[drain]))), "a target without a group is stopped alone"
 
 
@@ -382,5 +386,5 @@ def test_five_failed_runs_and_groups_are_named_and_the_others_counted() -> None:
         return denied(RecoveryGuard()(scene(recent=[failed_run(also_stopped=groups)] * count)))
 
     assert " more" not in reason(5)
-    assert "shop/Deployment/o4 and 1 more since " in reason(6)
+    assert "shop/Deployment/o4 and 1 more have been blocked since " in reason(6)
     assert "; and 1 more. Check" in reason(6)

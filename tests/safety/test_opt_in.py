@@ -46,7 +46,7 @@ def annotation(key: str, value: str) -> Labels:
             web(ON, annotation("simian-army/chaos", "enabled"), annotation("simian-army/halt", "x")),
             "simian-army/chaos=en",
         ),
-        (node(), "not applicable: a node needs no label"),
+        (node(), "not applicable: a node does not need to opt in"),
     ],
 )
 def test_the_nearest_label_decides(target: Target, reason: str) -> None:
@@ -59,10 +59,10 @@ def test_the_nearest_label_decides(target: Target, reason: str) -> None:
         (web({}, {}, {}), "no simian-army/chaos label on the pod, its Deployment or its Namespace"),
         (web(OFF, ON, ON), "simian-army/chaos=disabled on the pod itself"),
         (web({"simian-army/chaos": "Enabled"}, {}, {}), "simian-army/chaos=Enabled on the pod itself, which is neither"),
-        (web(DELETE, ON, ON), "simian-army/chaos.pod-delete=enabled on the pod itself allows only individually named faults"),
+        (web(DELETE, ON, ON), "simian-army/chaos.pod-delete=enabled on the pod itself limits the opt-in to specific faults"),
         (web(ON, None, {}), "the labels of Deployment web cannot be read"),
         (web(ON, {}, OPT_OUT), "simian-army/opt-out=true on Namespace shop"),
-        (web(ON | {"simian-army/opt-out": "no"}, {}, {}), "simian-army/opt-out=no on the pod itself (any value but"),
+        (web(ON | {"simian-army/opt-out": "no"}, {}, {}), "simian-army/opt-out=no on the pod itself (any value other than"),
         (web(ON, {"simian-army/optOut": "true"}, {}), "simian-army/optOut=true on Deployment web counts as"),
         (web(ON, {"Simian-Army/Opt_Out": "yes"}, {}), "Simian-Army/Opt_Out=yes on Deployment web counts as"),
         (web(ON, {"simian-army/chaos.opt-out": ""}, {}), "simian-army/chaos.opt-out"),
@@ -87,10 +87,10 @@ def test_a_fix_gives_no_command_against_the_will_of_the_owner() -> None:
     assert fix(web({}, {}, {})) == label
     assert fix(web({"simian-army/chaos": "yes"}, {}, {})) == replace(label, place=("pod", ""))
     for excluded, change in ((OFF, "set simian-army/chaos=enabled on"), (OPT_OUT, "remove simian-army/opt-out from")):
-        ask = f"the target's owner excluded it: ask the owner before you {change} Deployment web"
+        ask = f"the target was excluded on purpose: ask its owner before you {change} Deployment web"
         assert fix(web({}, excluded, {})) == Fix("other", ask)
     other = fix(web({}, NO_MONKEY, {}))
-    assert other == Fix("other", "ask the target's owner to set kube-monkey/enabled to its opt-in value")
+    assert other == Fix("other", "ask the target's owner to opt in by changing the value of kube-monkey/enabled")
 
 
 def test_an_opt_in_counts_for_one_use() -> None:
@@ -174,7 +174,7 @@ def cordon(*harmed: Target, protected: tuple[str, ...] = ()) -> Verdict:
 
 
 def test_everything_that_a_fault_harms_must_opt_in() -> None:
-    assert allowed(cordon(pod("a", ON), pod("b", ON))) == "all 2 other affected targets have opted in"
+    assert allowed(cordon(pod("a", ON), pod("b", ON))) == "all other affected targets (2) have opted in"
     assert denied(cordon(pod("a", ON), pod("b", OFF))) == (
         "the fault also affects 2 other targets, and 1 of them did not opt in, namely pod shop/b: simian-army/chaos=disabled on the pod itself"
     )
@@ -199,7 +199,7 @@ def test_the_one_workload_behind_a_service_is_named_with_its_label() -> None:
 def test_pods_that_keep_running_need_no_opt_in() -> None:
     logs = pod("logs", OFF, group=LOGS)
     unharmed = (logs, pod("static", facts={"mirror": True}), pod("over", facts={"phase": "Failed"}))
-    assert allowed(cordon(*unharmed)).endswith("; 3 DaemonSet, static or finished pods keep running")
+    assert allowed(cordon(*unharmed)).endswith(" (ignoring 3 DaemonSet, static or finished pods)")
     assert denied(cordon(replace(logs, facts={SWEPT: True}))).startswith("the fault also affects 1 other target")
 
 
@@ -250,5 +250,7 @@ def test_an_opt_in_of_its_own_is_needed_in_the_blast_radius_and_by_proxies() -> 
     guard = BlastRadiusGuard(own=OWN)
     assert NOT_ENOUGH in denied(guard(scene(node(), blast_radius=[web(ON, {}, {})])))
     assert allowed(guard(scene(node(), blast_radius=[web(EVICT, {}, {})])))
-    assert NOT_ENOUGH in denied(OptInGuard({"toxiproxy": ("shop-*",)}, own=OWN)(scene(proxy())))
+    assert "requires shop-cart to be listed by name" in denied(
+        OptInGuard({"toxiproxy": ("shop-*",)}, own=OWN)(scene(proxy()))
+    )
     assert allowed(OptInGuard({"toxiproxy": ("shop-*", "shop-cart")}, own=OWN)(scene(proxy())))

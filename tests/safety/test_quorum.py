@@ -44,7 +44,7 @@ def open_fault(name: str, kind: str = "pod-evict", phase: Phase = Phase.OBSERVED
         (health(1, 1), [], "and the group has no other pod (spare_lone)"),
         (health(4, 5), [], "and 1 is missing for reasons other than an injected fault (whole)"),
         (health(3, 5), [], "and 2 are missing for reasons other than an injected fault (whole)"),
-        (health(moving="1 of 3 pods are new"), [], "the group is changing: 1 of 3 pods are new (whole)"),
+        (health(moving="1 of 3 pods are new"), [], "the workload is not stable: 1 of 3 pods are new (whole)"),
         (health(floors=(Floor("PDB", 0, "PDB shop/web: 0 allowed"),)), [], "PDB shop/web: 0 allowed"),
         (health(floors=(Floor("PDB", None, "PDB: unknown"),)), [], "PDB: unknown"),
         (health(floors=(Floor("PDB", 1, "PDB: 1"),)), ["web-2"], "PDB: 1; earlier faults are about to stop 1"),
@@ -86,10 +86,17 @@ def test_a_group_that_cannot_be_counted_is_allowed_if_nothing_is_to_be_counted()
 
 
 def test_what_a_fault_stops_decides_what_is_checked() -> None:
-    assert allowed(GUARD(scene(node(), "node-cordon"))) == "not applicable: node-cordon stops nothing"
-    assert allowed(GUARD(scene(instance(), "instance-stop"))) == "not applicable: the target does not belong to a group"
     assert (
-        denied(GUARD(scene(kind="odd"))) == "cannot determine which targets odd makes unavailable (declared: nothing)"
+        allowed(GUARD(scene(node(), "node-cordon")))
+        == "not applicable: node-cordon does not reduce the number of ready replicas"
+    )
+    assert (
+        allowed(GUARD(scene(instance(), "instance-stop")))
+        == "not applicable: the target is not part of a group of replicas"
+    )
+    assert (
+        denied(GUARD(scene(kind="odd")))
+        == "cannot determine which targets odd makes unavailable (`unavailable` is not set)"
     )
     by_effect = replace(GUARD, stops_by={"node-drain": lambda fault: NOBODY if fault.params else BLAST_RADIUS})
     assert denied(drain("web-1", guard=by_effect, group_health={}))
@@ -128,7 +135,7 @@ def drain(*names: str, guard: QuorumGuard = GUARD, **more: Any) -> Verdict:
 
 
 def test_each_group_must_do_without_all_its_pods_on_a_node() -> None:
-    assert allowed(drain("web-1", "web-2", "web-3")) == "all 1 affected groups keep enough members available"
+    assert allowed(drain("web-1", "web-2", "web-3")) == "1 affected workload would still have enough ready replicas"
     assert "are ready, this fault stops 4, and 1 must stay" in denied(drain("web-1", "web-2", "web-3", "web-4"))
     assert f"1 of 1 pods of {CART} are ready, and the group has no other pod" in denied(drain("web-1", "cart-1"))
     reason = denied(drain("web-1", "web-2", "web-3", recent=(open_fault("web-4"),)))
@@ -139,7 +146,7 @@ def test_each_group_must_do_without_all_its_pods_on_a_node() -> None:
         == "PDB: 1 allowed; this fault stops 2 at the same time"
     )
     stays = [pod(facts={"terminating": True}), pod(facts={"phase": "Failed"}), pod(group="")]
-    assert allowed(drain(blast_radius=stays, group_health={})).startswith("all 0 affected groups")
+    assert allowed(drain(blast_radius=stays, group_health={})).startswith("0 affected workloads")
 
 
 def test_if_only_some_pods_stop_the_worst_case_counts() -> None:
@@ -156,10 +163,10 @@ def test_if_only_some_pods_stop_the_worst_case_counts() -> None:
 def test_groups_in_an_unknown_state_deny() -> None:
     assert denied(drain("web-1", group_health={})) == f"the state of {WEB} is unknown"
     for unknown in ({"group_health": None}, {"blast_radius": None}):
-        assert denied(drain("web-1", **unknown)) == "the state of the affected groups is unknown"
+        assert denied(drain("web-1", **unknown)) == "the state of the affected workloads is unknown"
     beginning = replace(open_fault("n2", "node-drain", Phase.INTENDED), group="", name="node n2")
     for verdict in (drain("web-1", recent=(beginning,)), evict(health(), beginning)):
-        assert denied(verdict) == "node-drain on node n2 is just beginning, and its impact is not known yet"
+        assert denied(verdict) == "node-drain on node n2 is still being injected, so its impact is not known yet"
     assert allowed(evict(health(), replace(beginning, phase=Phase.OBSERVED)))
 
 

@@ -73,7 +73,9 @@ def test_a_workload_is_judged_by_the_labels_of_its_pods() -> None:
 
 def test_what_has_no_pods_may_be_needed_by_every_service_in_its_namespace() -> None:
     config_map = replace(pod("rules"), kind="configmap")
-    assert "(validating webhook shop-policy) may need configmap shop/rules" in denied(check({POLICY: WEB}, config_map))
+    assert "(validating webhook shop-policy) may depend on configmap shop/rules" in denied(
+        check({POLICY: WEB}, config_map)
+    )
     assert allowed(check({POLICY: {}, ELSEWHERE: WEB}, config_map))
 
 

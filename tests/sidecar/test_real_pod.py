@@ -96,7 +96,7 @@ def test_a_client_that_does_not_take_its_answer_harms_nobody_else_at_the_end_of_
     client, other = pod.python("client", "-c", program), pod.python("other", "-c", ASKS_AGAIN_AND_AGAIN)
     until("the clients to begin", lambda: all("began" in part.log.read_text() for part in (client, other)))
     pod.wait_for("ended")
-    assert "toxiproxy hangs" not in sidecar.log.read_text()
+    assert "toxiproxy is unresponsive" not in sidecar.log.read_text()
     assert not pod.delays()
     assert "Traceback" not in other.log.read_text()
 
@@ -108,7 +108,7 @@ def test_a_client_that_stops_reading_keeps_nobody_else_waiting_at_the_end_of_ano
     client = pod.python("client", "-c", STOPS_READING)
     until("the client to begin", lambda: "began" in client.log.read_text())
     pod.wait_for("ended")
-    assert "toxiproxy hangs" not in sidecar.log.read_text()
+    assert "toxiproxy is unresponsive" not in sidecar.log.read_text()
     assert not pod.delays()
 
 

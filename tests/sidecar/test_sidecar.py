@@ -50,7 +50,7 @@ def test_it_slows_connections_down_and_reports_what_it_measures(pod: Pod) -> Non
     [
         ({"seconds": 30}, 30, "the fault reached its maximum duration of 30 s"),
         ({"until": timedelta(seconds=40)}, 40, "the fault reached its deadline at 12:00:40 UTC"),
-        ({}, 60, "the agent has not confirmed the fault for 60 s"),
+        ({}, 60, "the agent has sent no heartbeat for 60 s"),
     ],
 )
 def test_the_fault_ends_without_the_agent_and_stays_over(
@@ -117,7 +117,7 @@ def test_a_service_that_cannot_be_reached_is_never_led_through_the_pod(pod: Pod)
         sidecar = pod.start(ports=(ProxiedPort("http", pod.port, f"127.0.0.1:{port}"),))
         status = pod.run(sidecar)
         assert status.state == "starting"
-        assert status.why.startswith(f"127.0.0.1:{port} cannot be reached from here: ")
+        assert status.why.startswith(f"127.0.0.1:{port} cannot be reached from the proxy pod: ")
         assert not pod.toxiproxy.writes and not pod.locations.ready.exists()
     assert pod.run(pod.start(ports=right)).state == "slow"
 

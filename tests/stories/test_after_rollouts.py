@@ -18,6 +18,7 @@ from simian_army.cli.status import status
 from simian_army.cli.why import why
 from simian_army.core.errors import ConfigError
 from simian_army.core.events import Phase
+from simian_army.core.reasons import Code
 from simian_army.engine.resilience_runs import ResilienceRuns
 from tests.stories.shop import (
     ALWAYS_BLACKOUT,
@@ -151,8 +152,9 @@ def test_a_busy_pipeline_gets_one_fault_after_its_last_release(shop: Shop, capsy
         assert look() == []
         skip_time(shop, app, 301)
         assert look() == [WEB]
-        skipped = [event.data["reason"] for event in events(app, Phase.SKIPPED)]
-        assert skipped == ["no run after the rollout of deployment shop/web: another rollout started first"]
+        (skipped,) = events(app, Phase.SKIPPED)
+        assert skipped.data["reason_code"] == Code.ROLLOUT_GIVEN_UP
+        assert "deployment shop/web" in skipped.data["reason"] and "another rollout" in skipped.data["reason"]
     status(config=shop.config)
     assert "waiting" not in capsys.readouterr().out
 
@@ -200,7 +202,13 @@ def test_the_agent_itself_looks_for_rollouts(shop: Shop, monkeypatch: pytest.Mon
 
 def test_a_fault_that_belongs_to_no_workload_is_refused(shop: Shop) -> None:
     shop.configure(monkey("nodes", "node-cordon", schedule="{after: rollout}"))
-    with pytest.raises(ConfigError, match="a node does not belong to a Deployment or StatefulSet"), shop.app():
+    with (
+        pytest.raises(
+            ConfigError,
+            match="`after: rollout` would never trigger, because node targets do not belong to a Deployment or StatefulSet",
+        ),
+        shop.app(),
+    ):
         pass
 
 
@@ -212,5 +220,5 @@ def test_no_command_promises_a_time_or_counts_other_workloads(shop: Shop, capsys
     printed = capsys.readouterr().out
     assert "pods: runs after rollouts, so its runs cannot be predicted" in printed
     assert "next run: after the next rollout of the target's workload" in printed
-    assert "can get a fault now" in printed, "1 % of all pods would be none"
-    assert "mode selects 0 of" not in printed
+    assert "can be targeted now" in printed, "1 % of all pods would be none"
+    assert "`mode` setting selects 0 of" not in printed

@@ -45,12 +45,12 @@ def test_owners_hear_of_a_fault_and_how_to_spare_their_workload_that_day(
         assert notice["title"] == f"(test) ANNOUNCED: pod-evict on deployment shop/web at {local:%a %Y-%m-%d %H:%M %Z}"
         assert "Owner: team-web" in notice["message"]
         command = f"kubectl --context here annotate deployment web -n shop {SPARE_ON}={local:%Y-%m-%d} --overwrite"
-        assert f"to spare deployment shop/web that day: `{command}`" in notice["message"]
+        assert f"to spare deployment shop/web on the day of the run: `{command}`" in notice["message"]
         (announced,) = announced_runs(agent.app.context.ledger, shop.clock.now())
         assert (announced.at, announced.workloads[0].spare) == (at, command)
         capsys.readouterr()
         why(["shop/web"], config=shop.config)
-        assert f"To spare deployment shop/web that day: {command}" in " ".join(capsys.readouterr().out.split())
+        assert f"To spare deployment shop/web on that day: {command}" in " ".join(capsys.readouterr().out.split())
 
         agent.run(at)
         assert shop.evictions() == 1
@@ -63,8 +63,8 @@ def test_a_spared_workload_drops_the_run(shop: Shop, chat: Receiver) -> None:
         key, value = next(word for word in command if word.startswith(SPARE_ON)).split("=")
         shop.annotate("Deployment", "web", key, value)
         reason = agent.run(at)
-        assert reason.startswith("Only deployment shop/web was announced, and it is not eligible now")
-        assert f"{SPARE_ON}={value} on Deployment web excludes the target today" in reason
+        assert reason.startswith("None of the targets announced for this run (deployment shop/web)")
+        assert f"{SPARE_ON}={value} on Deployment web excludes the target from faults" in reason
     assert shop.evictions() == 0
 
 
@@ -94,7 +94,10 @@ def test_an_announcement_outlives_the_agent_that_made_it(shop: Shop, chat: Recei
 def test_a_run_that_nobody_could_be_told_of_in_time_is_dropped(shop: Shop, chat: Receiver) -> None:
     with announcing(shop, chat) as agent:
         at = agent.announce(before=timedelta(minutes=13))
-        assert "could not be notified in time: no agent was the leader 15 min before the run" in agent.run(at)
+        assert (
+            "could not be notified in time: there was no leader when the notification was due, 15 min before the run"
+            in agent.run(at)
+        )
         agent.wait_until(agent.next_run())
         assert "owners were not notified in advance" in agent.run(shop.clock.now())
     assert (chat.got, shop.evictions()) == ([], 0)
@@ -105,7 +108,7 @@ def test_a_notice_that_does_not_arrive_drops_the_run(shop: Shop, chat: Receiver)
     with announcing(shop, chat) as agent:
         for subscription in agent.agent.audience.subscriptions:
             subscription.channel.retry_delays = ()
-        assert "could not be sent: PlatformError: not accepted by urls[0]" in agent.run(agent.announce())
+        assert "could not be sent: PlatformError: delivery to urls[0] failed" in agent.run(agent.announce())
     assert shop.evictions() == 0
 
 

@@ -146,8 +146,8 @@ def test_nothing_is_copied_while_an_agent_runs_with_the_new_ledger(shop: Shop) -
     ("source", "problem"),
     [
         ("simian.db", "not a valid ledger URL: use sqlite:///simian.db"),
-        ("sqlite:///new.db", "is the ledger configured in .*simian.yaml"),
-        ("sqlite:///missing.db", "there is no file .*/missing.db"),
+        ("sqlite:///new.db", "are the same: set `ledger` in .*simian.yaml"),
+        ("sqlite:///missing.db", "/missing.db does not exist"),
         ("sqlite:///simian.yaml", "not an SQLite database"),
         ("sqlite:///empty.db", "is not a ledger"),
         ("sqlite:///unused.db", "has no events to copy"),

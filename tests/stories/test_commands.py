@@ -69,7 +69,7 @@ def test_old_copies_of_the_log_look_complete_but_lack_a_hash_that_was_kept(
     assert verify(config=shop.config) == 0
     assert "complete and unchanged" in capsys.readouterr().out
     assert verify(hashes=[last.hash], config=shop.config) == 1
-    assert f"no row has the hash {last.hash}" in " ".join(capsys.readouterr().out.split())
+    assert f"{last.hash} was not found" in " ".join(capsys.readouterr().out.split())
     with pytest.raises(UsageError, match="64 hexadecimal digits"):
         verify(hashes=["abc"], config=shop.config)
 

@@ -46,7 +46,7 @@ def test_it_lists_each_problem_of_a_workload_with_the_command_that_mends_it(shop
 
     assert done.returncode == 0
     assert "deployment shop/web" in done.stdout
-    assert "disruption-budget: no PodDisruptionBudget selects its pods" in done.stdout
+    assert "disruption-budget: no PodDisruptionBudget selects the workload's pods" in done.stdout
     assert "create poddisruptionbudget web -n shop --selector=app=web --max-unavailable=1" in done.stdout
 
 
@@ -54,7 +54,7 @@ def test_a_broken_rule_can_keep_faults_away_until_it_is_mended(shop: Shop) -> No
     shop.configure(EVICT_PODS, safety="conformity: [disruption-budget]")
     denied = run_simian("why", "shop/web", cwd=shop.folder).stdout
     assert "conformity" in denied
-    assert "disruption-budget: deployment shop/web: no PodDisruptionBudget selects its pods" in denied
+    assert "disruption-budget: deployment shop/web: no PodDisruptionBudget selects the workload's pods" in denied
     assert "create poddisruptionbudget web -n shop" in denied
 
     shop.create(disruption_budget("web", 1))
@@ -81,7 +81,7 @@ def test_an_exemption_of_a_monkey_lets_faults_through_where_the_monkey_selects(
 
     answer = run_simian("why", "shop/web", cwd=shop.folder).stdout
 
-    assert ("no PodDisruptionBudget selects its pods" in answer) is denied
+    assert ("no PodDisruptionBudget selects the workload's pods" in answer) is denied
 
 
 def test_a_clean_fault_with_requests_proves_what_a_rule_claims(shop: Shop, page) -> None:
@@ -209,7 +209,7 @@ def test_manifests_are_checked_without_a_cluster(tmp_path: Path) -> None:
     assert (to_file.returncode, to_file.stdout) == (1, "")
     assert to_file.stderr == "1 target checked: 0 errors, 1 warning; found.xml has the details\n"
     assert "deployment default/web (shop/web.yaml:3)" in failed.stdout
-    assert "no PodDisruptionBudget selects its pods" in failed.stdout
+    assert "no PodDisruptionBudget selects the workload's pods" in failed.stdout
 
     junit = run_simian("conform", "-f", "shop", "--format", "junit", "--fail-on", "error", cwd=tmp_path)
     assert junit.returncode == 0, "it is only a warning"
@@ -235,7 +235,7 @@ def test_the_command_for_details_names_the_same_files(tmp_path: Path) -> None:
     assert "`simian conform TARGET -f 'my shop'` shows" in run_simian("conform", "-f", "my shop", cwd=tmp_path).stdout
     assert "deployment default/api" in run_simian("conform", "default/api", "-f", "my shop", cwd=tmp_path).stdout
     unknown = run_simian("conform", "default/apo", "-f", "my shop", cwd=tmp_path).stderr
-    assert "`simian conform -f 'my shop'` checks all targets" in unknown
+    assert "`simian conform -f 'my shop'` to check all targets" in unknown
 
 
 def test_a_file_that_cannot_be_read_is_named_and_the_others_are_still_checked(tmp_path: Path) -> None:

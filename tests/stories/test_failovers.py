@@ -200,7 +200,7 @@ def test_the_steady_state_may_have_time_to_recover(account: Account, page: Healt
         page.status = 200
         assert end_of(app).word == word
         (concluded,) = events(app, Phase.CONCLUDED)
-    assert ("failed only within the allowed recovery time" in concluded.data["reason"]) == (word == "passed")
+    assert ("failed, but recovered within the allowed time" in concluded.data["reason"]) == (word == "passed")
 
 
 def test_a_game_day_fails_over_a_cache_by_its_kind(account: Account) -> None:
@@ -225,7 +225,7 @@ def test_the_database_of_the_ledger_is_spared(account: Account) -> None:
         orders, stock = aws.find(Selector("database"))
     account.configure(more=f"ledger: postgresql://simian@{orders.facts['hosts'][0]}:5432/simian")
     guard = _myself_guard(read_config(account.config).settings)  # nothing connects to that ledger
-    assert denied(guard(scene(orders))).endswith("hosts this fleet's ledger")
+    assert denied(guard(scene(orders))).endswith("hosts the agent's own ledger database")
     assert allowed(guard(scene(stock)))
 
 

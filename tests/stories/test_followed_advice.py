@@ -27,7 +27,7 @@ def create_api(shop: Shop, replicas: int, *budgets: Json) -> None:
 def follow(shop: Shop, advice: str) -> None:
     """Do what the text says."""
     assert not re.search("safety|max_percent|quorum", advice), "this would weaken the protection of all"
-    if count := re.search(r"run (\d+) or more", advice):
+    if count := re.search(r"scale .*?to at least (\d+)", advice):
         shop.change("Deployment", "api", {"spec": {"replicas": int(count[1])}})
     if "kubectl" in advice:
         words = shlex.split(advice[advice.index("kubectl") :])
@@ -84,7 +84,7 @@ def test_all_denials_are_listed_and_advice_that_they_share_is_printed_once(
     ):
         act()
         printed = " ".join(capsys.readouterr().out.split())
-        assert "by budget: 34% of 1 pod in shop/Deployment/api allows 0 faults at a time" in printed
+        assert "by budget: a limit of 34% of 1 pod in shop/Deployment/api allows 0 faults at a time" in printed
         assert "by quorum: 1 of 1 pods of shop/Deployment/api are ready" in printed
         assert printed.count("shop/Deployment/api has only one pod") == printed.count(lead) == 1
 

@@ -123,13 +123,13 @@ def test_two_people_at_terminals(shop: Shop) -> None:
             ann.shows("Continue with step 3")
             bob.type("\x03")
             assert bob.process.wait(BUSY) == 130
-            bob.shows("no longer watching")
+            bob.shows("detached")
         ann.type("s\n")
         ann.shows("Continue with step 4")
         with terminal(shop.folder, "day", "watch") as eve:
             eve.shows("Continue with step 4")
             ann.process.kill()
-            eve.shows("is gone")
+            eve.shows("is no longer running")
             assert eve.process.wait(BUSY) == 4
     with terminal(shop.folder, "gameday", "day.yaml") as joe:
         joe.shows("resumed (interruption 1)")
@@ -156,7 +156,7 @@ def test_machines_that_share_a_server_share_the_leader(shop: Shop, postgres: Pos
             with terminal(folder, "gameday", "day.yaml") as bob:
                 bob.shows("only watches")
                 ann.process.kill()
-                bob.shows("is gone")
+                bob.shows("is no longer running")
         day = log.unfinished(plan)
         assert day and context.day_locks.is_kept(day) is False
         with terminal(folder, "gameday", "day.yaml") as bob:

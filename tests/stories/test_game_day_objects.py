@@ -101,7 +101,7 @@ def test_a_changed_spec_stops_its_day_and_runs_the_new_one(shop: Shop, team: Tea
         stopped = GameDayLog(app.context.ledger, app.context.event_factory).read(first)
     assert (status["result"], web_replicas(shop)) == ("passed", 4)
     assert {each["observedGeneration"] for each in status["conditions"]} == {2}
-    assert "its spec was changed" in stopped.why
+    assert "the GameDay spec was changed" in stopped.why
 
 
 def test_to_delete_the_object_reverts_its_faults(shop: Shop, team: Team) -> None:
@@ -135,7 +135,7 @@ def test_a_day_whose_object_cannot_be_read_is_stopped(shop: Shop, team: Team, mo
         wait_until_held(shop)
         with shop.refusing("gamedays"):
             until("the revert", lambda: web_replicas(shop) == 4, 30, 0.02)
-        assert team.wait()["message"] == "It was stopped: its object cannot be read."
+        assert team.wait()["message"] == "The game day was stopped: the GameDay object cannot be read."
 
 
 def test_no_day_starts_whose_status_cannot_be_written(shop: Shop, team: Team) -> None:
@@ -181,7 +181,7 @@ def test_an_agent_that_stops_ends_the_day_and_a_person_goes_on_from_that_step(sh
         team.apply(EVICT, HOLD)
         wait_until_held(shop)
     status = team.status()
-    assert (status["result"], status["message"]) == ("inconclusive", "It was stopped: the agent shut down.")
+    assert (status["result"], status["message"]) == ("inconclusive", "The game day was stopped: the agent shut down.")
     assert web_replicas(shop) == 4
     with team.agent() as app:
         team.wait_for_rounds()
@@ -202,7 +202,10 @@ def test_an_agent_that_stops_while_it_looks_for_the_effect_writes_the_status(
         team.apply(step)
         until("the injection", lambda: events(app, Phase.INJECTED), 60, 0.02)
     status = team.status()
-    assert (status.get("result"), status["message"]) == ("inconclusive", "It was stopped: the agent shut down.")
+    assert (status.get("result"), status["message"]) == (
+        "inconclusive",
+        "The game day was stopped: the agent shut down.",
+    )
     assert web_replicas(shop) == 4
     with shop.app() as app:
         assert events(app, Phase.NO_EFFECT) == [], "nobody has waited long enough to say that"
@@ -222,7 +225,7 @@ def test_an_agent_that_stops_during_an_injection_reverts_it_and_writes_the_statu
         team.apply(HOLD)
         wait_until_held(shop)
     assert web_replicas(shop) == 4
-    assert team.status()["message"] == "It was stopped: the agent shut down."
+    assert team.status()["message"] == "The game day was stopped: the agent shut down."
 
 
 def test_an_agent_that_loses_the_lead_ends_the_day_and_does_not_start_it_again(shop: Shop, team: Team) -> None:
@@ -230,7 +233,7 @@ def test_an_agent_that_loses_the_lead_ends_the_day_and_does_not_start_it_again(s
         team.apply({**DENIED, "pause": "1h"}, EVICT)
         team.wait("Running", saying="after a pause")
         app.context.lease.release()
-        assert team.wait()["message"] == "It was stopped: the agent shut down."
+        assert team.wait()["message"] == "The game day was stopped: the agent shut down."
         team.wait_for_rounds()
         assert (days(app), shop.evictions()) == (1, 0)
 
@@ -273,9 +276,9 @@ def test_a_team_repeats_skips_and_goes_on(team: Team) -> None:
         team.apply(ASK, EVICT, DENIED)
         assert set(team.wait("Waiting")["commands"]) == {"go-on", "skip", "repeat", "stop"}
         team.order("repeat")
-        team.wait("Waiting", saying="Step 2 is waiting")
+        team.wait("Waiting", saying="Step 2 needs the `go-on` command")
         team.order("skip")
-        team.wait("Waiting", saying="Step 3 is waiting")
+        team.wait("Waiting", saying="Step 3 needs the `go-on` command")
         team.order("go-on")
         status = team.wait()
     assert states(status) == ["done", "skipped", "done"]
@@ -344,7 +347,10 @@ def test_orders_from_the_terminal_count_too_and_their_reasons_stay_there(shop: S
         log = GameDayLog(app.context.ledger, app.context.event_factory)
         give_order(log, app.context.day_locks, day, OrderRequest("stop", reason="bank/vault is down"))
         status = team.wait()
-    assert (status["message"], web_replicas(shop)) == ("It was stopped on request; the report names the user.", 4)
+    assert (status["message"], web_replicas(shop)) == (
+        "The game day was stopped manually; see the report for who requested it.",
+        4,
+    )
     assert "vault" not in str(status)
 
 
@@ -356,7 +362,7 @@ def test_the_console_shows_the_day_of_an_object_and_stops_it(shop: Shop, team: T
         assert "shop/day" in page.text
         visitor.post(page.buttons["Stop this game day"])
         assert (team.wait()["message"], web_replicas(shop)) == (
-            "It was stopped on request; the report names the user.",
+            "The game day was stopped manually; see the report for who requested it.",
             4,
         )
 
@@ -439,7 +445,7 @@ def test_a_dry_run_changes_nothing_says_so_and_is_not_repeated_live(shop: Shop, 
         team.apply({**EVICT, "pause": "ask"}, HOLD)
         status = team.wait()
     assert (status["dryRun"], status["result"], conditions(status)["Passed"]) == (True, "not tested", "False")
-    assert status["message"] == "Dry run: nothing is changed. 2 of 2 steps would go as expected."
+    assert status["message"] == "Dry run: no changes are made. 2 of 2 steps would go as expected."
     team.release()
     with team.agent():
         team.wait_for_rounds()
@@ -452,6 +458,6 @@ def test_a_monkey_in_a_dry_run_passes_no_step(team: Team) -> None:
     team.release(EVICT_PODS, monkey("scale", "scale-down, params: {to: 3}", dry_run="true"))
     with team.agent():
         team.apply(HOLD)
-        assert team.wait(saying="Its monkeys are in dry-run mode")["result"] == "not tested"
+        assert team.wait(saying="monkeys are in dry-run mode")["result"] == "not tested"
         team.apply(HOLD, EVICT)
-        team.wait(saying="1 of 2 steps went as expected; the others were dry runs")
+        team.wait(saying="1 of 2 steps went as expected; the others were skipped or run in dry-run mode")

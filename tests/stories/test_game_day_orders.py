@@ -52,16 +52,14 @@ def test_a_day_waits_for_a_person_and_status_has_the_command_that_goes_on(shop: 
         team.waits(2, "pause: ask")
         assert team.buttons() == ["Continue with step 2", "Skip step 2", "Repeat step 1", STOP]
         _, status = team.run("status")
-        assert re.search(
-            rf"game day {team.id}, waiting before step 2 of 2 since .* started by ann\. To continue", status
-        )
+        assert re.search(rf"game day {team.id}, waiting since .* step 2 of 2 .* started by ann\. To continue", status)
         (found,) = json.loads(team.run("status", "--json")[1])["game_days"]
         assert (found["waits"]["for"], found["leader"], found["step"]) == ("person", "ann", 2)
         assert shop.evictions() == 0
         command = re.findall(r"simian (day continue \S+ --step 2)", status)[0].split()
         assert team.run(*command)[0] == 0
         assert team.result() == (0, "done", "All 2 steps went as expected; no requests were measured.")
-        assert team.run(*command) == (3, f"simian: {team.id} cannot continue now: it has ended")
+        assert team.run(*command) == (3, f"simian: {team.id} cannot continue now: the game day has ended")
     assert shop.evictions() == 1
 
 
@@ -102,7 +100,7 @@ def test_two_who_skip_together_skip_one_step(shop: Shop) -> None:
         seen = team.waits(2).turn
         given = [people.submit(team.give, "skip", name, seen=seen) for name in ("bob", "eve", "joe")]
         errors = [str(each.exception()) for each in given if each.exception()]
-        assert ["has changed in the meantime, so nothing was done" in error for error in errors] == [True, True]
+        assert ["has changed state, so the command was not applied" in error for error in errors] == [True, True]
         assert team.day.next_step == 3
         code, text = team.run("day", "skip", "--step", "2")
         assert (code, text.split(": ")[1]) == (3, "skip would now apply to step 3, not step 2")
@@ -222,7 +220,7 @@ def test_a_dry_run_of_a_monkey_does_not_pass(shop: Shop) -> None:
     code, report = GameDays(shop).run(trial)
     assert (code, report["verdict"]["result"]) == (0, "not tested")
     _, report = GameDays(shop).run(trial, REFUSED)
-    assert report["why"] == "1 of 2 steps went as expected; step 1 used a dry-run monkey; no requests were measured"
+    assert report["why"] == "1 of 2 steps went as expected; step 1 ran in dry-run mode; no requests were measured"
 
 
 # Halts
@@ -243,7 +241,7 @@ def test_after_a_halt_a_person_lets_the_day_go_on_where_it_stood(shop: Shop, age
         halt(team)
         team.waits(2, "shop is down", FOR_RESUME)
         assert (shop.cordoned(), team.buttons()) == ([], ["Skip step 2", STOP])
-        with pytest.raises(Refused, match="cannot continue now: it is waiting before step 2 .*halted by"):
+        with pytest.raises(Refused, match="cannot continue now: the game day is waiting before step 2 .*halted by"):
             team.give("go-on")
         resume(team)
         team.waits(2, "was lifted")

@@ -72,7 +72,7 @@ def injected(app: App) -> list[str]:
         ({"steps": [{**EVICT, "fault": "node-drain"}]}, "spec.steps[0].fault: unknown key"),
         (
             {"steps": [{**EVICT, "hold": "6m"}]},
-            "monkey pods has a hold of 5 min, a step can shorten the hold, but not extend it",
+            "hold: must not exceed 5 min, the fault duration (`hold`) of monkey pods",
         ),
         ({"steps": [{**EVICT, "pause": "soon"}]}, "spec.steps[0].pause: "),
         ({"steps": [EVICT], "probes": ["http://127.0.0.1:1"]}, "is not available in namespace shop, available: front"),
@@ -102,7 +102,7 @@ def test_an_object_that_was_refused_does_not_start_when_its_monkey_is_released_l
         assert team.wait("Invalid")["message"].endswith("available: scale")
     team.release()
     with team.agent():
-        team.wait(saying="does not start automatically")
+        team.wait(saying="will not start automatically")
         team.wait_for_rounds()
         assert shop.evictions() == 0
         team.order("start")
@@ -114,8 +114,8 @@ def test_an_object_that_was_refused_does_not_start_when_its_monkey_is_released_l
     [
         ("monkeys: [nodes]", "nodes injects node-cordon, which affects a node"),
         ("monkeys: [hog]", "hog injects cpu-hog, which affects a node"),
-        ("monkeys: [pod]", "there is no monkey 'pod'; did you mean pods?"),
-        ("probes: {a: {node_pressure: true}}", "the probe depends on the target"),
+        ("monkeys: [pod]", "unknown monkey 'pod'; did you mean pods?"),
+        ("probes: {a: {node_pressure: true}}", "the probe refers to the fault's target"),
         (
             """probes: {a: {prometheus: "http://p", query: 'up{pod="$name"}', min: 1}}""",
             r"only the placeholder \$namespace",
@@ -155,8 +155,8 @@ def test_the_engine_denies_a_target_outside_whatever_was_found(shop: Shop) -> No
     with shop.app() as app:
         pods = app.engine.fire(replace(app.entries["pods"], only_in="bank"), NOON)
         nodes = app.engine.fire(replace(app.entries["nodes"], only_in="shop"), NOON)
-    assert denials(pods)["namespace"] == "the target, a pod, is not in namespace bank"
-    assert denials(nodes)["namespace"] == "the target, a node, is not in namespace shop"
+    assert denials(pods)["namespace"] == "the target pod is not in namespace bank"
+    assert denials(nodes)["namespace"] == "the target node is not in namespace shop"
     assert shop.writes() == []
 
 
@@ -252,7 +252,7 @@ def test_a_released_query_gets_the_namespace_of_the_object(team: Team, page: Hea
         status = team.wait()
         assert injected(app) == []
     assert 'up{namespace="shop"}' in unquote(page.queries[0].decode())
-    assert "did not hold beforehand" in status["message"]
+    assert "check failed at the start" in status["message"]
 
 
 # Limits
@@ -301,4 +301,4 @@ def test_a_day_that_lasts_too_long_is_stopped(team: Team) -> None:
         team.apply(ASK, EVICT)
         team.wait("Waiting")
         team.clock.passed += 61
-        assert "exceeded game_day_objects.longest" in team.wait()["message"]
+        assert "the time limit (game_day_objects.longest) was exceeded" in team.wait()["message"]

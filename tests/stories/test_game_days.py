@@ -222,7 +222,7 @@ def test_a_target_that_does_not_exist_is_a_mistake_at_its_line_and_nothing_start
     first, second = str(caught.value).splitlines()
     assert "day.yaml:4 steps[1].target" in first
     assert "did you mean shop/checkout" in first
-    assert "whether monkey pods selects it" in first
+    assert "whether monkey pods selects" in first
     assert "day.yaml:5 steps[2].target" in second
     assert shop.writes() == []
 

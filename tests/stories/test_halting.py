@@ -145,12 +145,12 @@ def test_halt_works_without_the_ledger_and_admits_when_it_does_not(
     text, missing = shop.config.read_text(), shop.folder / "missing"
     shop.config.write_text(f"ledger: sqlite:///{missing}/simian.db\n{text}")
     halt.halt(config=shop.config)
-    assert f"if your agent uses {shop.config}" in " ".join(capsys.readouterr().out.split())
+    assert f"if your agent runs on this machine and uses {shop.config}" in " ".join(capsys.readouterr().out.split())
     halt.halt(config=shop.config, as_json=True)
     assert json.loads(capsys.readouterr().out)["source"] == "file"
     assert (shop.folder / "simian.halt").exists()
     shop.config.write_text(shop.config.read_text().replace("{namespace: shop}", f"{{file: {missing}/simian.halt}}"))
-    with pytest.raises(LedgerError, match="nothing is halted"):
+    with pytest.raises(LedgerError, match="failed to halt"):
         halt.halt(config=shop.config)
 
 
@@ -158,7 +158,7 @@ def test_halt_says_if_no_agent_reads_its_ledger(shop: Shop, capsys: pytest.Captu
     """Somebody types it on a laptop, but the agent runs in a cluster, with a ledger of its own."""
     with shop.app() as app:
         halt.halt(config=shop.config)  # the leader has never written into this ledger
-        assert "may use another ledger" in " ".join(capsys.readouterr().out.split())
+        assert "may use a different ledger" in " ".join(capsys.readouterr().out.split())
         publish_config(app.context.fleet_access, app.context.fleet_access.settings)
         halt.halt(config=shop.config)
         assert halt.HALTED in capsys.readouterr().out

@@ -75,7 +75,7 @@ def test_a_run_is_handed_over_however_the_same_configuration_is_written(
         assert "sent to the running agent" in capsys.readouterr().out
         assert len(events(app, Phase.REQUESTED)) == 1
         status(config=same)
-        assert "this file has the same fault settings" in " ".join(capsys.readouterr().out.split())
+        assert "your file has the same fault settings" in " ".join(capsys.readouterr().out.split())
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_a_live_run_with_another_configuration_ends_with_2_and_names_the_agents_
     shop: Shop, key: str, old: str, new: str
 ) -> None:
     with shop.app() as app, running_agent(app):
-        with pytest.raises(UsageError, match=f"{shop.config}. This file differs in {key},") as refused:
+        with pytest.raises(UsageError, match=f"{shop.config}. Your file has different settings for {key},") as refused:
             once("pods", config=laptop(shop, (old, new)))
         assert refused.value.exit_code == 2
         assert events(app, Phase.REQUESTED) == []
@@ -109,7 +109,11 @@ def test_a_run_whose_targets_the_agent_cannot_read_says_so(shop: Shop, capsys: p
 
 
 def test_an_agent_in_a_dry_run_gets_no_live_run(shop: Shop) -> None:
-    with shop.app(dry_run=True) as app, running_agent(app), pytest.raises(UsageError, match="differs in dry_run"):
+    with (
+        shop.app(dry_run=True) as app,
+        running_agent(app),
+        pytest.raises(UsageError, match="different settings for dry_run"),
+    ):
         once("pods", config=shop.config)
 
 
@@ -124,7 +128,7 @@ def test_the_agent_counts_and_not_its_file(shop: Shop, capsys: pytest.CaptureFix
         status(config=shop.config)
         printed = " ".join(capsys.readouterr().out.split())
         assert "live: faults are real" in printed
-        assert "the agent rejected a newer" in printed
+        assert "the agent rejected a change to" in printed
 
 
 def test_forecasts_say_that_the_agent_has_another_configuration(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
@@ -133,7 +137,7 @@ def test_forecasts_say_that_the_agent_has_another_configuration(shop: Shop, caps
             config = laptop(shop, *changes)
             plan(config=config, days=1)
             why(["shop/web"], config=config)
-            assert capsys.readouterr().err.count("this file differs in monkeys") == 2 * len(changes)
+            assert capsys.readouterr().err.count("your file differs in monkeys") == 2 * len(changes)
 
 
 @pytest.mark.parametrize("as_gameday", [False, True])
@@ -159,7 +163,7 @@ def test_a_command_does_not_wait_for_an_agent_that_has_died(
             assert once("nodes", config=shop.config) == 4
             printed = " ".join("".join(capsys.readouterr()).split())
             assert "the agent has stopped, and no other agent has taken over" in printed
-            assert "Inconclusive. The end of the fault has not been recorded yet; it is scheduled for" in printed
+            assert "Inconclusive. The end of the fault has not been recorded yet (scheduled for" in printed
 
 
 def test_a_file_that_was_changed_a_moment_ago_is_waited_for(shop: Shop) -> None:
@@ -182,7 +186,7 @@ def test_a_request_for_the_configuration_of_a_moment_ago_is_refused(shop: Shop) 
         agent_client = AgentClient(app.context.ledger, app.context.event_factory, app.context.clock, compared)
         (answer,) = agent_client.wait_for_answers(agent_client.request("once", "pods"), 60)
         assert (answer.phase, answer.data["code"]) == (Phase.SKIPPED, 2)
-        assert "differs in safety" in answer.data["reason"]
+        assert "different settings for safety" in answer.data["reason"]
     assert shop.evictions() == 0
 
 
@@ -190,13 +194,13 @@ def test_doubt_about_another_version_means_no(shop: Shop) -> None:
     """Agents of 0.1.0 do not publish their settings, and its commands do not send any."""
     with shop.app() as app:
         app.context.ledger.append(app.context.event_factory.create(Phase.CONFIGURED, file="simian.yaml"))
-        with pytest.raises(UsageError, match="does not publish its configuration"):
+        with pytest.raises(UsageError, match="does not report its configuration"):
             once("pods", config=shop.config)
     other = laptop(shop, ("max_percent: 100", "max_percent: 34"))
     with shop.app() as app, running_agent(app), open_context(read_config(other)) as context:
         agent_client = AgentClient(context.ledger, context.event_factory, context.clock)
         (answer,) = agent_client.wait_for_answers(agent_client.request("once", "pods"), 60)
-        assert "the command was sent by an earlier version" in answer.data["reason"]
+        assert "CLI is older than the agent" in answer.data["reason"]
     assert shop.evictions() == 0
 
 

@@ -59,7 +59,7 @@ def test_harm_after_a_fault_stops_the_group(shop: Shop, page: HealthPage, monkey
         page.status = 500
         (detail,) = until("harm to be seen", lambda: outcomes(app), 60)
         page.status = 200
-        assert detail.startswith("the steady state broke afterwards")
+        assert detail.startswith("the steady state broke after the fault")
         assert f"run {run.id}" in denials(run_monkey(app, "pods", 2))["recovery"]
 
 
@@ -117,7 +117,7 @@ def test_a_rollout_is_not_blamed_if_nobody_knows_the_steady_state_before_it(shop
         page.status = 500
         rounds(system)
         assert image_of(shop) == "new"
-        assert "it is unknown whether the steady state held before" in outcomes(app)[0]
+        assert "cannot confirm that the steady-state checks passed before" in outcomes(app)[0]
 
 
 def test_harm_reverts_the_faults_of_other_monkeys_in_the_group(shop: Shop, page: HealthPage) -> None:
@@ -137,7 +137,7 @@ def test_harm_reverts_the_faults_of_other_monkeys_in_the_group(shop: Shop, page:
     ("labels", "reason"),
     [
         (OPTED_IN, "immune.rollback is off"),
-        ({}, "the workload lacks the label simian-army/rollback=enabled. To roll it back manually: kubectl"),
+        ({}, "the workload lacks the label simian-army/rollback=enabled. To roll back manually: kubectl"),
     ],
     ids=["off by default", "not opted in"],
 )
@@ -179,7 +179,7 @@ def test_a_fault_of_ours_rolls_nothing_back(shop: Shop, page: HealthPage) -> Non
         page.status = 500
         rounds(system)
         assert image_of(shop) == "good"
-        assert "a fault from this fleet may have caused the failure" in outcomes(app)[0]
+        assert "the failure may have been caused by an injected fault, not by the rollout" in outcomes(app)[0]
 
 
 def test_a_test_pod_prevents_no_rollback(shop: Shop, page: HealthPage, monkeypatch: pytest.MonkeyPatch) -> None:

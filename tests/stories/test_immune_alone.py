@@ -43,7 +43,7 @@ def test_a_bad_rollout_is_rolled_back_and_the_rollback_is_left_alone(shop: Shop,
         page.status = 200
         break_page(system, page)
         (detail,) = outcomes(app)
-        assert "; rolled back to revision " in detail and "never seen" not in detail
+        assert "; rolled back to revision " in detail and "may never have finished" not in detail
         assert [event.data["rule"] for event in events(app, Phase.FOUND)] == ["rollout", "rollback"]
         assert app.context.ledger.stopped_groups() == {f"shop/{kind}/app"}
 
@@ -58,7 +58,9 @@ def test_a_rollback_says_if_the_revision_before_never_ran(shop: Shop, page: Heal
             system.run_once()
         release(shop)
         break_page(system, page)
-        assert outcomes(app)[0].endswith("revision 2 was never seen fully rolled out: check that its pods are running")
+        assert outcomes(app)[0].endswith(
+            "revision 2 may never have finished rolling out: check that its pods are running"
+        )
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -114,7 +116,7 @@ def test_a_fix_that_its_controller_has_not_seen_is_not_overwritten(
         release(shop, "app", kind, "example.invalid/app:fixed")
         break_page(system, page)
         assert image(shop, "app", kind) == "example.invalid/app:fixed"
-        assert "another rollout has started" in outcomes(app)[0]
+        assert "another rollout may have started" in outcomes(app)[0]
 
 
 def test_a_good_rollout_passes(shop: Shop, page: HealthPage, capsys: pytest.CaptureFixture[str]) -> None:
@@ -202,10 +204,10 @@ def test_a_dry_run_says_what_it_would_roll_back(shop: Shop, page: HealthPage) ->
         assert shop.writes() == before
         (judged,) = events(app, Phase.JUDGED)
         assert judged.dry_run
-        assert judged.data["detail"].endswith("; dry run: would roll it back to revision 1")
+        assert judged.data["detail"].endswith("; dry run: would roll back to revision 1")
         notice = notice_of(judged, "test")
         assert notice.title == "(test, dry run) JUDGED: failed: a rollout of deployment shop/web broke the steady state"
-        assert "\nResponse: dry run: would roll it back to revision 1\n" in notice.body
+        assert "\nResponse: dry run: would roll back to revision 1\n" in notice.body
         assert "analyse" not in notice.body
         assert not app.context.ledger.with_key("rollback/"), "a live agent may still do it"
 
@@ -224,13 +226,13 @@ def test_a_monkey_in_a_dry_run_watches_and_holds_back_no_live_one(shop: Shop, pa
         assert shop.get("Deployment", "web")["spec"]["replicas"] == 3, "its fault goes on"
         (judged,) = events(app, Phase.JUDGED)
         assert judged.data["detail"].endswith(
-            "; would not be rolled back: a fault from this fleet may have caused the failure"
+            "; would not be rolled back: the failure may have been caused by an injected fault, not by the rollout"
         )
         ledger, counts = app.context.ledger, OpenFaultCounts(shop.clock)
         counts.handle(judged)
         assert (ledger.stopped_groups(), counts.stopped_groups()) == (set(), 0)
         assert not read_faults(ledger, shop.clock.now(), embedded=False)
-        assert "ended badly" not in app.engine.context.stages.of("trial", 4).why
+        assert judged.run not in app.engine.context.stages.of("trial", 4).why
         revert_all(app)
 
 
@@ -242,7 +244,7 @@ def test_a_kind_that_may_not_be_listed_is_left_out(
     shop.configure(more=page.immune())
     with shop.refusing("GET", "/controllerrevisions"):
         assert check(config=shop.config) == 1
-        assert "DaemonSets are not watched, the other kinds are" in " ".join(capsys.readouterr().out.split())
+        assert "cannot watch DaemonSets (other kinds are still watched)" in " ".join(capsys.readouterr().out.split())
         with leading(shop) as (_, system):
             release(shop, "app")
             break_page(system, page)
@@ -265,9 +267,9 @@ def test_check_says_what_is_watched_and_what_would_follow(
         "immune/all applies to daemonset shop/log-agent, deployment shop/checkout, deployment shop/search and 1 more"
         in said
     )
-    assert "immune.watch[1]: applies to no workload" in said
+    assert "immune.watch[1]: does not apply to any workload" in said
     assert (
-        "failures are only reported for daemonset shop/log-agent, deployment shop/checkout, deployment shop/search "
+        "rollback=enabled is missing on daemonset shop/log-agent, deployment shop/checkout, deployment shop/search, so"
         in said
     )
     assert "Argo Rollouts is not installed" in said

@@ -70,7 +70,12 @@ def test_each_step_is_watched_for_its_own_time(canary: Shop, page: HealthPage) -
         assert len(events(app, Phase.CONCLUDED)) == 1
         set_status(canary, currentStepIndex=2)  # somebody promotes it after a long pause
         break_page(system, page)
-        assert outcomes(app)[0].count("; aborted, so Argo Rollouts will return to revision 1; the pod template") == 1
+        assert (
+            outcomes(app)[0].count(
+                "; aborted, so Argo Rollouts will return to revision 1; an abort does not restore the pod template"
+            )
+            == 1
+        )
     assert canary.get("Rollout", "app")["status"]["abort"] is True
 
 
@@ -96,7 +101,7 @@ def test_a_revision_that_was_never_promoted_is_no_way_back(canary: Shop, page: H
         begin(canary, 3)
         set_status(canary, stableRS="hash3")
         break_page(system, page)
-        assert outcomes(app)[0].endswith("dry run: would roll it back to revision 1")
+        assert outcomes(app)[0].endswith("dry run: would roll back to revision 1")
 
 
 def test_no_step_of_an_undo_by_somebody_else_is_aborted(canary: Shop, page: HealthPage) -> None:
@@ -134,7 +139,10 @@ def test_what_argo_added_to_the_old_pods_is_not_restored(
         begin(canary, 2)
         set_status(canary, stableRS="hash2")
         break_page(system, page)
-        assert "rolled back to revision 1, but the Rollout may repeat its steps" in outcomes(app)[0], "no controller"
+        assert (
+            "rolled back to revision 1, but the Rollout's steps could not be skipped and may run again"
+            in outcomes(app)[0]
+        ), "no controller"
     restored = canary.get("Rollout", "app")["spec"]["template"]
     assert restored["metadata"]["labels"] == old["spec"]["template"]["metadata"]["labels"]
     assert restored["spec"]["affinity"] == {"podAntiAffinity": {required: [own]}}
@@ -147,5 +155,5 @@ def test_without_the_permission_check_says_that_they_are_not_watched(
     with canary.refusing("GET", "/rollouts"):
         assert check(config=canary.config) == 1
     said = " ".join(capsys.readouterr().out.split())
-    assert "Argo Rollouts are not watched, the other kinds are" in said
+    assert "cannot watch Argo Rollouts (other kinds are still watched)" in said
     assert "immune/all applies to daemonset shop/log-agent, deployment shop/checkout" in said

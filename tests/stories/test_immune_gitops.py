@@ -181,8 +181,8 @@ def echo(connection: socket.socket) -> None:
         ([Reply(404, " ".join(SECRETS))], 1, " rejected the request (404 Not Found)"),
         ([Reply(302, headers={"Location": "/elsewhere"})], 1, " rejected the request (302 Found)"),
         ([Reply(500)] * 3, 3, " rejected the request (500 Internal Server Error; 3 attempts)"),
-        ([close, Reply(401)], 2, "it is unknown whether the hook at "),
-        ([echo] * 3, 3, "it is unknown whether the hook at "),
+        ([close, Reply(401)], 2, "cannot confirm that the hook at "),
+        ([echo] * 3, 3, "cannot confirm that the hook at "),
     ],
     ids=["busy", "refused", "redirected", "broken", "lost answer", "no HTTP"],
 )

@@ -48,7 +48,7 @@ def test_check_says_who_is_told_of_what_and_sends_a_test(shop: Shop, capsys: pyt
         shop.configure(EVICT_PODS, more=notices(web_hook.url()))
         code, printed = checked(shop, capsys)
         assert "apprise subscribes to pending, stuck, judged (failures only), halted" in printed
-        assert "add `injected` to `on`" in printed
+        assert "add `injected` to a notifier's `on` list" in printed
         assert web_hook.got == []
         code, printed = checked(shop, capsys, notify=True)
         assert (code, "a test message was sent" in printed) == (0, True)
@@ -56,4 +56,4 @@ def test_check_says_who_is_told_of_what_and_sends_a_test(shop: Shop, capsys: pyt
         assert (got["title"], "No fault was injected" in got["message"]) == ("(test) TEST", True)
         web_hook.answers.append(500)
         code, printed = checked(shop, capsys, notify=True)
-        assert (code, "was not sent: PlatformError: not accepted by urls[0]" in printed) == (1, True)
+        assert (code, "was not sent: PlatformError: delivery to urls[0] failed" in printed) == (1, True)

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from pathlib import Path
 
 import pytest
+import yaml
 
+from simian_army.actions.check.identities import check_identities
 from simian_army.app.build import build_app
 from simian_army.app.context import open_context, read_config
+from simian_army.core.errors import ConfigError
+from simian_army.core.values import replace
 from simian_army.embedded.aws import ACCOUNT, REGION
 from simian_army.testing import CloudWorld, LinkWorld
 from tests.platforms.aws.world import quick_botocore
@@ -71,3 +76,19 @@ def test_another_aws_account(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 
         configure(tmp_path, right)
         assert (run_simian("revert", "--all", cwd=tmp_path).returncode, world.marks()) == (0, [])
+
+
+def test_hint_lists_unexpected_accounts_as_yaml(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    accounts = [OTHER_ACCOUNT, "012345670123"]
+    with quick_botocore(), closing(CloudWorld()) as world:
+        endpoint = world.port().settings.endpoint
+        configure(tmp_path, f"aws: {{regions: [{REGION}], endpoint: '{endpoint}', accounts: ['{ACCOUNT}']}}")
+        with open_context(read_config(tmp_path / "simian.yaml")) as context, build_app(context) as app:
+            aws = app.platforms["aws"]
+            (identity,) = aws.identities()
+            monkeypatch.setattr(type(aws), "identities", lambda _: [replace(identity, id=each) for each in accounts])
+            with pytest.raises(ConfigError) as caught:
+                check_identities(app)
+    (mistake,) = caught.value.mistakes
+    (setting,) = re.findall(r"accounts: \[.*\]", mistake.suggestion)
+    assert (mistake.path, yaml.safe_load(setting)) == ("platforms.aws.accounts", {"accounts": accounts})

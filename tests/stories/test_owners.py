@@ -66,7 +66,7 @@ def test_why_names_the_owner_and_check_asks_about_owners_that_nobody_has(
     assert f"label deployment web --namespace shop {OWNER}=NAME" in " ".join(capsys.readouterr().out.split())
     shop.label("Namespace", "shop", OWNER, "team-web")
     why(["shop/web"], config=shop.config)
-    assert "Its owner, team-web, is notified of faults through notices[1]." in capsys.readouterr().out
+    assert "owner (team-web) is notified of faults through notices[1]." in capsys.readouterr().out
     check(config=shop.config)
     asked = " ".join(capsys.readouterr().out.split())
     assert "notices[2].owners: no selected target has the owner team-data" in asked

@@ -125,7 +125,10 @@ def test_check_says_which_guards_can_be_loaded(
     shop: Shop, install: Install, capsys: pytest.CaptureFixture[str]
 ) -> None:
     shop.configure(EVICT_PODS, safety=USE_GUARD)
-    for name, words in (("Allows", "guard theirs: can be loaded"), ("CannotBeCreated", "theirs: cannot be loaded")):
+    for name, words in (
+        ("Allows", "guard theirs: loaded successfully"),
+        ("CannotBeCreated", "theirs: cannot be loaded"),
+    ):
         install(name)
         check.check(config=shop.config)
         assert words in capsys.readouterr().out
@@ -162,4 +165,6 @@ def test_every_parameter_of_a_built_in_plug_in_is_explained(kind: str) -> None:
     }
     assert texts
     assert [key for key, text in texts.items() if text.startswith(("by default", "required", "not set"))] == []
-    assert texts.get(("conformity", "max_age"), "").endswith("0 for never (by default 180)") is (kind == "monkey")
+    assert texts.get(("conformity", "max_age"), "").endswith("0 disables the check (by default 180)") is (
+        kind == "monkey"
+    )

@@ -109,7 +109,9 @@ def test_without_the_definitions_nothing_is_written_and_check_says_so(
 def test_workloads_that_break_a_policy_of_another_tool_get_no_faults(shop: Shop, kind: Kind) -> None:
     shop.configure(EVICT_PODS, safety='policies: [require-probes, "Kyverno/disallow-*"]')
     with shop.app() as app:
-        assert "serves no policy reports; is Kyverno installed?" in denials(run_monkey(app, "pods"))["policies"]
+        assert (
+            "does not serve a policy report API; is Kyverno installed?" in denials(run_monkey(app, "pods"))["policies"]
+        )
 
     web = {"kind": "ReplicaSet", "name": shop.pods("web")[0].rpartition("-")[0]}
     harmless = [result("require-probes", "pass"), result("disallow-latest-tag", "warn"), result("more", "fail")]

@@ -51,7 +51,8 @@ def test_a_failed_run_holds_back_its_workload_until_it_is_analysed(shop: Shop) -
         run = run_that_fails(shop, app)
     refused = simian(shop, "ready", "shop/web")
     assert refused.returncode == 3
-    assert refused.stdout.startswith(f"shop/web is not ready: run {run} is waiting for analysis, because pod-")
+    assert refused.stdout.startswith("shop/web is not ready: ")
+    assert all(fact in refused.stdout.splitlines()[0] for fact in (f"run {run}", "pod-delete", "analysis"))
     assert f"Checked: the ledger sqlite:///{shop.folder}/simian.db up to row" in refused.stdout
     for words in (["deployment/web", "-n", "shop"], ["deploy/web"], ["shop/Deployment/web"], ["-n", "shop"], ["shop"]):
         assert ask(shop, *words)["exit_code"] == 3, words
@@ -68,7 +69,7 @@ def test_a_miswritten_name_of_a_workload_that_waits_does_not_pass_as_new(shop: S
         run_that_fails(shop, app)
     for words in (["shop/web", "-n", "shop"], ["shop/deployment/web"], ["shop/web/"], ["shop/"]):
         answer = ask(shop, *words, "--allow-new")
-        assert (answer["exit_code"], "did you mean shop/web, which is not ready?" in answer["reason"]) == (4, True)
+        assert (answer["exit_code"], "did you mean shop/web (currently not ready)?" in answer["reason"]) == (4, True)
     for name in ("shop/new", "till/web"):
         assert ask(shop, name, "--allow-new")["exit_code"] == 0
 
@@ -167,7 +168,7 @@ def test_a_dry_run_holds_back_nothing(shop: Shop) -> None:
 
 def test_a_missing_or_new_ledger_tells_nothing(shop: Shop) -> None:
     shop.configure(EVICT_PODS, dry_run=True)
-    assert "there is no file" in ask(shop, "shop/web", "--allow-new")["reason"]
+    assert "simian.db does not exist" in ask(shop, "shop/web", "--allow-new")["reason"]
     assert simian(shop, "once", "pods").returncode == 0
     answer = ask(shop, "shop/web", "--allow-new")
     assert (answer["exit_code"], "no agent has used the ledger" in answer["reason"]) == (4, True)

@@ -41,7 +41,7 @@ def test_a_service_whose_pods_are_targets_of_a_load_balancer_stays_fast(
     slow.create(BINDING)
     (denial,) = [verdict for verdict in answer(slow, capsys)["verdicts"] if not verdict["allowed"]]
     assert denial["guard"] == "service-latency"
-    assert "TargetGroupBinding web registers its pods: its load balancer targets pods" in denial["reason"]
+    assert "TargetGroupBinding web registers its pods: the load balancer targets pods" in denial["reason"]
     with slow.app() as app:
         assert not run_monkey(app, "slow").taken
     assert slow.get("Service", "web")["spec"]["selector"] == {"app": "web"}

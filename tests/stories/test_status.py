@@ -46,7 +46,7 @@ def printed(shop: Shop, capsys: pytest.CaptureFixture[str]) -> str:
 def test_the_agent_says_whether_faults_are_real(
     shop: Shop, capsys: pytest.CaptureFixture[str], agent_is_dry: bool
 ) -> None:
-    assert "no agent, so no scheduled faults" in printed(shop, capsys)
+    assert "no agent to run scheduled faults" in printed(shop, capsys)
     with shop.app(dry_run=agent_is_dry) as app, running_agent(app):
         for config in (shop.config, rehearsal(shop, "dry_run: false", "dry_run: true")):
             status(config=config, as_json=True)
@@ -65,7 +65,7 @@ def test_a_command_that_holds_a_fault_is_no_agent(shop: Shop, capsys: pytest.Cap
     with when_cordoned(shop, look):
         once("nodes", config=shop.config)
     assert "live: faults are real" in seen[0]
-    assert "a command such as `simian once`" in seen[0]
+    assert "a one-off command such as `simian once`" in seen[0]
 
 
 @pytest.mark.parametrize("as_json", [False, True])
@@ -120,7 +120,7 @@ def test_a_fault_that_a_lost_ledger_does_not_know_is_shown(shop: Shop, capsys: p
     shop.lose_ledger()
     found = printed(shop, capsys)
     assert "node-cordon node-a recorded" in found
-    assert "found only in the watchdog's records" in found
+    assert re.search("1 fault found in the watchdog's records .* but not in the ledger", found)
     (records := shop.folder / "simian.records").rename(shop.folder / "moved")
     records.touch()
     assert "no faults in the ledger; the watchdog's records cannot be read" in printed(shop, capsys)
@@ -162,7 +162,7 @@ def test_a_fault_that_was_announced_is_shown_with_the_command_that_spares_its_wo
         agent.announce()
         assert re.search(
             r"announced: pod-evict on deployment shop/web at .*[\d:]+ CET \(in .*\) "
-            r"To spare deployment shop/web that day: kubectl .* annotate deployment web -n shop simian-army/spare-on=",
+            r"To spare deployment shop/web on that day: kubectl .* annotate deployment web -n shop simian-army/spare-on=",
             printed(shop, capsys),
         )
 
@@ -199,7 +199,7 @@ def test_a_game_day_whose_process_died_does_not_run(shop: Shop, capsys: pytest.C
     day = kill_in_step_two(shop, "{monkey: pods, target: shop/web}", "{fault: node-cordon, target: node node-c}")
     assert f"game day {day} was interrupted in step 2 of 2: last activity at" in printed(shop, capsys)
     next(shop.folder.glob("simian.db.day-*")).unlink()  # as seen from another machine
-    assert "whether it is still running" in printed(shop, capsys)
+    assert "the game day may no longer be running" in printed(shop, capsys)
     status(config=shop.config, as_json=True)
     (found,) = json.loads(capsys.readouterr().out)["game_days"]
     assert (found["id"], found["running"], found["step"], found["of"]) == (day, None, 2, 2)

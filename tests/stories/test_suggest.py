@@ -16,7 +16,7 @@ def test_the_suggested_day_runs_to_its_end(shop: Shop) -> None:
     text = file.read_text()
     assert steps(text) == ["pod-evict", "rollout-restart", "pod-delete", "scale-down", "node-drain=denied"]
     assert "Never tested." in text
-    assert "no PodDisruptionBudget selects its pods" in " ".join(text.replace("#", "").split())
+    assert "no PodDisruptionBudget selects the workload's pods" in " ".join(text.replace("#", "").split())
     assert "platforms.kubernetes.proxy_pods.sidecar" in text, "why nothing slows down its Service"
 
     file.write_text(text.replace("hold: 2m", "hold: 1s"))
@@ -67,7 +67,7 @@ def test_a_monkey_that_measures_a_steady_state_runs_its_step(shop: Shop) -> None
 def test_it_says_what_keeps_the_day_from_running_now(shop: Shop) -> None:
     shop.configure(safety=ALWAYS_BLACKOUT)
     done = run_simian("suggest", "shop/web", cwd=shop.folder)
-    assert "This step cannot run at the moment: " in done.stdout
+    assert "At least one step cannot run at the moment: " in done.stdout
     assert len(steps(done.stdout)) == 5
     shop.change("Deployment", "web", {"spec": {"replicas": 0}})
     assert shop.server.settle(60)

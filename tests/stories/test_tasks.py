@@ -141,7 +141,7 @@ def test_conform_reports_what_would_make_the_fault_hurt(ecs: Containers, monkeys
 def test_a_rule_for_services_can_be_required(ecs: Containers) -> None:
     configure(ecs, TASKS, safety="conformity: [service-one-subnet]")
     ecs.service(tags=OPTED_IN)
-    assert "can get a fault now" in simian("why", "web").stdout
+    assert "can be targeted now" in simian("why", "web").stdout
     ecs.state.changed["web"] = {"networkConfiguration": {"awsvpcConfiguration": {"subnets": ["subnet-1"]}}}
     assert "conformity: service-one-subnet" in simian("why", "web").stdout
 
@@ -152,7 +152,7 @@ def test_services_that_cannot_be_read_are_unchecked_and_the_rest_is_checked(ecs:
     ecs.service(tags=OPTED_IN)
     with failing(ecs.world.server, "ecs:ListServices"):
         done = simian("conform")
-        assert "can get a fault now" in simian("why", "web").stdout
+        assert "can be targeted now" in simian("why", "web").stdout
     assert "asg-one-zone" in done.stdout
     assert "the rules for services were not checked" in done.stdout + done.stderr
 

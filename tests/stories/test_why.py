@@ -80,8 +80,8 @@ def test_a_denial_comes_with_the_command_that_changes_it(shop: Shop, simian_why:
     command = f"kubectl --context here label deployment search --namespace shop {OPT_IN}=enabled --overwrite"
     assert answer["to_allow"]["changes"][0]["change"] == command
     assert command in simian_why.text("shop/search")
-    assert "To exclude it" in simian_why.text("shop/search")
-    assert "To exclude it" not in simian_why.text("shop/cart"), "it has opted out"
+    assert "To opt out" in simian_why.text("shop/search")
+    assert "To opt out" not in simian_why.text("shop/cart"), "it has opted out"
 
 
 def test_whoever_lost_a_pod_sees_the_fault_and_the_label_that_allowed_it(shop: Shop, simian_why: WhyCommand) -> None:
@@ -91,7 +91,7 @@ def test_whoever_lost_a_pod_sees_the_fault_and_the_label_that_allowed_it(shop: S
     answer = simian_why.text("shop/web")
     assert f"Last fault: pod-evict on {evicted.fault.target}" in answer
     assert f"allowed  opt-in: {OPT_IN}=enabled on" in answer
-    with pytest.raises(UsageError, match="if you named a deleted pod, name its workload"):
+    with pytest.raises(UsageError, match="if this is a deleted pod, specify its workload"):
         simian_why.text(f"shop/{evicted.fault.target.name}")
 
 
@@ -250,7 +250,7 @@ def test_a_command_for_an_embedded_platform_reaches_no_cluster_of_the_reader(
     assert "--profile simian-embedded " in never(INSTANCE, CommandBuilder())
     assert simian("resume") == "simian resume -c /tmp/simian.yaml"
     remedy(never(INSTANCE, CommandBuilder()), "", 2)
-    assert capsys.readouterr().out.startswith("    # in a real cluster, with its context:\n    aws --profile")
+    assert capsys.readouterr().out.startswith("    # for a real cluster, change --context and run:\n    aws --profile")
 
 
 def test_a_service_that_cannot_be_slowed_down_says_why_and_what_to_do(shop: Shop, simian_why: WhyCommand) -> None:
@@ -262,9 +262,9 @@ def test_a_service_that_cannot_be_slowed_down_says_why_and_what_to_do(shop: Shop
     assert [change["guard"] for change in answer["to_allow"]["changes"]] == denied_by(answer)
     text = " ".join(simian_why.text("service shop/web").split())
     assert (
-        "spec.sessionAffinity is ClientIP: its pods would see proxy pods as their only clients; set this field" in text
+        "spec.sessionAffinity is ClientIP: proxy pods would hide client IPs and break affinity; set this field" in text
     )
-    assert "spec.internalTrafficPolicy is Local: nodes without a proxy pod would drop its traffic" in text
+    assert "spec.internalTrafficPolicy is Local: nodes without a proxy pod would drop the Service's traffic" in text
 
 
 def test_a_workload_whose_pods_are_unknown_gets_an_answer_for_now_and_later(

@@ -89,7 +89,7 @@ def test_each_target_group_must_opt_in(world: ZonalWorld, tmp_path: Path, capsys
     world.api("elbv2").remove_tags(ResourceArns=[group], TagKeys=[*OPTED_IN])
     why(["shop"], config=config)
     printed = " ".join(capsys.readouterr().out.replace("\\\n", "").split())
-    command = printed.partition("To allow it (blast-radius): ")[2].partition(" To exclude")[0]
+    command = printed.partition("To allow it (blast-radius): ")[2].partition(" To opt out")[0]
     assert command.endswith(f"--resource-arn-list {group} --tags simian-army/chaos=enabled")
     run_aws(world, command)  # moto accepts it, but tags no target group in this way
     world.api("elbv2").add_tags(ResourceArns=[group], Tags=[{"Key": "simian-army/chaos", "Value": "enabled"}])
@@ -140,9 +140,7 @@ def test_the_steps_of_a_game_day_leave_one_zone_together(world: ZonalWorld, tmp_
 
 def test_a_short_hold_or_a_region_is_a_mistake_in_the_file(tmp_path: Path) -> None:
     url, day = "http://127.0.0.1:1", tmp_path / "day.yaml"
-    with pytest.raises(
-        ConfigError, match=r"yaml:6 monkeys\[0\].hold: zone-shift requires a hold of at least 1 min, not 59 s"
-    ):
+    with pytest.raises(ConfigError, match=r"yaml:6 monkeys\[0\].hold: zone-shift requires .* at least 1 min, not 59 s"):
         read_config(configure(tmp_path, url, "59s"))
     with pytest.raises(ConfigError, match="zone 'eu-west-1' is not a zone name"):
         read_config(configure(tmp_path, url, fault="zone-shift, params: {zone: eu-west-1}"))

@@ -45,20 +45,20 @@ class UnexplainedUndo(ServiceCut):
         return {"was": selector_of(self.read_service(fault))}
 
 
-@fails("json", "prepare returns no undo")
+@fails("json", "prepare() returned None")
 class WithoutUndo(ServiceCut):
     def prepare(self, fault: Fault) -> Any:
         self.read_service(fault)
 
 
-@fails("prepare", "prepare writes")
+@fails("prepare", "prepare() wrote")
 class WritesInPrepare(ServiceCut):
     def prepare(self, fault: Fault) -> Any:
         self.port.patch(fault.target, [{"op": "add", "path": "/metadata/labels/prepared", "value": "true"}])
         return super().prepare(fault)
 
 
-@fails("prepare", "observe writes")
+@fails("prepare", "observe() wrote")
 class WritesInObserve(ServiceCut):
     def observe(self, fault: Fault) -> Evidence:
         self.port.patch(fault.target, [{"op": "add", "path": "/metadata/labels/seen", "value": "true"}])
@@ -82,19 +82,19 @@ class MissingPermissionToRevert(ServiceCut):
     revert_permissions = (("get", "", "services", ""),)
 
 
-@fails("write_ahead", "inject leaves no mark")
+@fails("write_ahead", "inject() wrote no fault mark")
 class WithoutMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         self.port.patch(fault.target, [{"op": "add", "path": LABEL_PATH, "value": VALUE}])
 
 
-@fails("write_ahead", "signature that covers the target")
+@fails("write_ahead", "valid signature for the target")
 class WrongMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         super().inject(fault, replace(mark, mac="0" * len(mark.mac)))
 
 
-@fails("write_ahead", "using only the record: the revert reports success, but")
+@fails("write_ahead", "using only the record: the revert reported success, but")
 class UndoInMemory(ServiceCut):
     injected = ""
 
@@ -113,19 +113,19 @@ class UndeclaredChange(ServiceCut):
         self.port.patch(fault.target, [{"op": "add", "path": "/spec/publishNotReadyAddresses", "value": True}])
 
 
-@fails("effect", "an effect before the fault is injected")
+@fails("effect", "an effect before the fault was injected")
 class AlwaysAnEffect(ServiceCut):
     def observe(self, fault: Fault) -> Evidence:
         return Evidence(self.port.get(fault.target) is not None, "did not look")
 
 
-@fails("effect", "does not see its effect")
+@fails("effect", "observe() reported no effect")
 class NeverAnEffect(ServiceCut):
     def observe(self, fault: Fault) -> Evidence:
         return Evidence(holds=False, detail="did not look")
 
 
-@fails("inject_twice", "a second inject changes")
+@fails("inject_twice", "a second inject() call changed")
 class InjectsTwice(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         selector = selector_of(self.port.get(fault.target))
@@ -135,8 +135,8 @@ class InjectsTwice(ServiceCut):
         self.port.patch(fault.target, [{"op": "add", "path": f"{LABEL_PATH}-{len(selector)}", "value": VALUE}])
 
 
-@fails("revert_without_inject", "a revert with no prior inject writes")
-@fails("revert_twice", "a second revert writes")
+@fails("revert_without_inject", "revert() wrote to the platform, although no fault was injected")
+@fails("revert_twice", "a second revert wrote")
 class AlwaysWritesInRevert(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         result = super().revert(fault, mark)
@@ -146,7 +146,7 @@ class AlwaysWritesInRevert(ServiceCut):
         return result
 
 
-@fails("revert_without_inject", "fails: it is not cut")
+@fails("revert_without_inject", "failed: it is not cut")
 class RevertNeedsInject(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         is_cut = LABEL in selector_of(self.port.get(fault.target))
@@ -160,13 +160,13 @@ class RevertsMany(ServiceCut):
         return [self.revert(fault, mark) for fault, mark in held]
 
 
-@fails("revert_many", "leaves service")
+@fails("revert_many", "did not restore service")
 class RevertsOnlyTheFirst(RevertsMany):
     def revert_all(self, held: Sequence[tuple[Fault, Mark]]) -> Sequence[Evidence]:
         return [self.revert(*held[0]) for _ in held]
 
 
-@fails("changed_meanwhile", "after the revert service")
+@fails("changed_meanwhile", "the revert left incorrect values: service")
 class OverwritesOthers(ServiceCut):
     undo = {"was": "the selector before"}  # noqa: RUF012
 
@@ -181,27 +181,27 @@ class OverwritesOthers(ServiceCut):
         return DONE
 
 
-@fails("changed_meanwhile", "reports only 'reverted'")
+@fails("changed_meanwhile", "did not mention the conflict: 'reverted'")
 class SilentAboutOthers(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         return replace(super().revert(fault, mark), detail="reverted")
 
 
-@fails("changed_meanwhile", "its mark is still on service")
+@fails("changed_meanwhile", "the fault mark is still on service")
 class KeepsMark(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         value = selector_of(self.port.get(fault.target)).get(LABEL, VALUE)
         return super().revert(fault, mark) if value == VALUE else replace(DONE, detail="changed by others")
 
 
-@fails("gone_meanwhile", "the target was deleted, and the revert fails")
+@fails("gone_meanwhile", "the target was deleted, the revert failed")
 class NeedsTarget(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         is_there = self.port.get(fault.target) is not None
         return super().revert(fault, mark) if is_there else Evidence(holds=False, detail="gone")
 
 
-@fails("gone_meanwhile", "neither prepare nor inject raised an error")
+@fails("gone_meanwhile", "neither prepare() nor inject() raised an error")
 class MistakesNamesake(ServiceCut):
     def read_service(self, fault: Fault) -> dict[str, object]:
         return super().read_service(self._with_new_uid(fault))
@@ -215,14 +215,14 @@ class MistakesNamesake(ServiceCut):
         return replace(fault, target=replace(fault.target, id=found["metadata"]["uid"])) if found else fault
 
 
-@fails("other_place", "changes objects in another cluster")
+@fails("other_place", "changed objects in another cluster")
 class RevertsByName(MistakesNamesake):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         self.port.patch(self._with_new_uid(fault).target, [{"op": "remove", "path": LABEL_PATH}])
         return DONE
 
 
-@fails("mark_forged", "the mark was forged, and after the revert")
+@fails("mark_forged", "mark was forged, the revert left incorrect values")
 class BelievesForgedMark(ServiceCut):
     undo = {"key": "the key that we add"}  # noqa: RUF012
 
@@ -244,7 +244,7 @@ class BelievesForgedMark(ServiceCut):
         return DONE
 
 
-@fails("mark_forged", "overwrites an existing mark")
+@fails("mark_forged", "overwrote an existing fault mark")
 class OverwritesMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         self.read_service(fault)
@@ -256,7 +256,7 @@ class OverwritesMark(ServiceCut):
         self.port.patch(fault.target, [{"op": "add", "path": path, "value": value} for path, value in fields])
 
 
-@fails("crash_points", "there is no mark")
+@fails("crash_points", "there is no fault mark")
 class MarksTooLate(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         service = self.read_service(fault)
@@ -302,7 +302,7 @@ class RetriesForEver(ServiceCut):
                 continue
 
 
-@fails("timeouts", "the revert reports success, but")
+@fails("timeouts", "the revert reported success, but")
 class ReportsSuccessUnseen(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         try:

@@ -109,8 +109,8 @@ class RevertsNothing(ProxyLatency):
     ("world", "check", "fault_kind", "message"),
     [
         (CloudWorld, "permissions", MissingPermission, "does not declare: ec2:StartInstances"),
-        (LinkWorld, "other_place", RevertsNothing, "connected to another server: the revert reports success"),
-        (LinkWorld, "write_ahead", RevertsNothing, "the revert reports success, but"),
+        (LinkWorld, "other_place", RevertsNothing, "connected to another server: the revert reported success"),
+        (LinkWorld, "write_ahead", RevertsNothing, "the revert reported success, but"),
     ],
 )
 def test_checks_fail_on_aws_and_toxiproxy_too(world: Any, check: str, fault_kind: Any, message: str) -> None:
@@ -130,7 +130,7 @@ class SeesNothingIfTold(ServiceCut):
 
 def test_the_effect_is_checked_with_all_given_parameters(cluster: SharedCluster) -> None:
     run(conformance(SeesNothingIfTold, lambda: cluster, FaultCase(), FaultCase({"blind": False})), "effect")
-    with pytest.raises(Nonconformity, match="does not see its effect: blind"):
+    with pytest.raises(Nonconformity, match="reported no effect: blind"):
         run(conformance(SeesNothingIfTold, lambda: cluster, FaultCase(), FaultCase({"blind": True})), "effect")
 
 
@@ -141,7 +141,7 @@ class KeepsCopies(ScaleDown):
 
 
 def test_a_copy_of_the_mark_on_a_replicaset_is_named_with_what_removes_it(cluster: SharedCluster) -> None:
-    expected = r"still on replicaset shop/.*copied from its Deployment: remove it with simian_army.copies"
+    expected = r"still on replicaset shop/.*copied from the Deployment; use the simian_army.copies"
     with pytest.raises(Nonconformity, match=expected):
         run(conformance(KeepsCopies, lambda: cluster, FaultCase({"to": 0})), "write_ahead")
 
@@ -177,7 +177,7 @@ def test_a_check_is_left_out_by_its_name_and_with_a_reason() -> None:
     suite = conformance(RevertsMany, KubernetesWorld, without={"timeouts": "its server never answers anyway"})
     assert "timeouts" not in suite.asked and not hasattr(suite, "test_timeouts")
     for without in ({"timeout": "no check has this name"}, {"timeouts": ""}):
-        with pytest.raises(ValueError, match="the name of a check that applies to this fault"):
+        with pytest.raises(ValueError, match="checks for this fault"):
             conformance(RevertsMany, KubernetesWorld, without=without)
 
 

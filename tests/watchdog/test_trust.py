@@ -69,7 +69,7 @@ def test_watchdog_that_exits_on_start_is_started_again(setup: Setup, monkeypatch
     # The first watchdog finds the lock held by its predecessor, which is shutting down.
     attempts = iter([lambda: None])
     start = client.start_watchdog
-    client.start_watchdog = lambda: next(attempts, start)()
+    client.start_watchdog = lambda: next(attempts, start)()  # noqa: PLW0108 - each call takes the next attempt
     client.entrust(held())
     assert [record.acknowledged for record in setup.records.all()] == [True]
     client.stop()

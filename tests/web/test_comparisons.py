@@ -39,7 +39,7 @@ def test_a_harmless_release_passes_once_enough_of_it_was_seen(judge: Judge) -> N
     assert judge.after(3 * MINUTE)["verdict"] == "inconclusive"
     answer = judge.after(2 * MINUTE)
     assert (answer["verdict"], answer["score"], answer["samples"]) == ("pass", 100, 18)
-    assert answer["summary"] == "pass: 2 of 2 metrics are within their thresholds in 18 samples"
+    assert answer["summary"] == "pass: 2 of 2 metrics are within their thresholds over 18 samples"
     assert {metric["name"]: metric["status"] for metric in answer["metrics"]} == {"latency": "ok", "errors": "ok"}
 
 
@@ -110,15 +110,15 @@ def test_the_same_question_is_read_once_and_too_many_others_are_refused(tmp_path
 @pytest.mark.parametrize(
     ("path", "token", "status", "error"),
     [
-        ("web?new=a&old=b", "", 401, "the bearer token is missing or wrong"),
-        ("web?new=a&old=b", OTHER_SECRET, 401, "the bearer token is missing or wrong"),
-        ("wep?new=a&old=b", SECRET, 401, "the bearer token is missing or wrong"),
+        ("web?new=a&old=b", "", 401, "the bearer token is missing or invalid"),
+        ("web?new=a&old=b", OTHER_SECRET, 401, "the bearer token is missing or invalid"),
+        ("wep?new=a&old=b", SECRET, 401, "the bearer token is missing or invalid"),
         ("wep?new=a&old=b", TOKEN, 404, "comparison 'wep' not found; did you mean web?"),
-        ("web?new=a", SECRET, 400, "old is missing"),
-        ("web?new=a&old=a", SECRET, 400, "new and old are both a"),
+        ("web?new=a", SECRET, 400, "'old' is missing"),
+        ("web?new=a&old=a", SECRET, 400, "'new' and 'old' must differ, but both are a"),
         ("web?new=a%22%7D+or+up%7Bx%3D%22&old=b", SECRET, 400, "use only letters, digits and"),
         ("web?new=a&old=b&query=up", SECRET, 400, "unknown parameter 'query'"),
-        ("web?new=a&old=b&timeout=soon", SECRET, 400, "timeout is 'soon'"),
+        ("web?new=a&old=b&timeout=soon", SECRET, 400, "timeout must be a positive number of seconds, got 'soon'"),
     ],
 )
 def test_a_wrong_request_reaches_no_server(judge: Judge, path: str, token: str, status: int, error: str) -> None:
@@ -225,9 +225,9 @@ def test_the_server_ends_without_waiting_for_an_answer(tmp_path: Path) -> None:
         (("secret: SECRET", "secret: a/b"), "simian.yaml:5 comparisons.web.secret: must consist of 16 to 200 letters"),
         (
             ("secret: SECRET", "last: 2m"),
-            "comparisons.web.last: no release could pass within 2 min; use 5 min or more",
+            "comparisons.web.last: 2 min is too short to cover `warm_up` and collect enough samples; use 5 min or more",
         ),
-        (("secret: SECRET", "control: [a]"), "comparisons.web.control: control is not a key of prometheus"),
+        (("secret: SECRET", "control: [a]"), "comparisons.web.control: `control` cannot be used with `prometheus`"),
         (("cart:", "My Cart:"), "simian.yaml:9 comparisons.My Cart: this name cannot be used in a URL"),
     ],
 )

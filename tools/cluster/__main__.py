@@ -15,8 +15,8 @@ IN = {"simian-army/chaos": "enabled"}
 OUT = {"simian-army/opt-out": "true"}
 NEXT = """
 A real Kubernetes runs: 4 nodes, and in the namespace shop
-  web       5 pods, opted in                            may get a fault
-  search    3 pods, opted in                            may get a fault
+  web       5 pods, opted in                            can be targeted
+  search    3 pods, opted in                            can be targeted
   cart      3 pods, opted in, the Deployment opted out  is spared: opt-out wins
   checkout  2 pods, opted in, 2 must stay (PDB)         is spared by the API server
   stock     2 pods, said nothing                        is spared: nobody asked for it

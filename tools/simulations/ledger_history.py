@@ -66,7 +66,7 @@ def fault_events(number: int, at: datetime, workloads: int = WORKLOADS) -> Itera
         create(Phase.FIRED, run, candidates=500, eligible=500, want=1, spared=[], gaps=[], seed=run.seed),
         create(Phase.INTENDED, run, target, intent_data(fault, at) | intent),
         create(Phase.INJECTED, run, target, kind=fault.kind),
-        create(Phase.OBSERVED, run, target, kind=fault.kind, detail="the pod is gone"),
+        create(Phase.OBSERVED, run, target, kind=fault.kind, detail="the pod no longer exists"),
         create(Phase.CLOSED, run, target, kind=fault.kind, detail="the pod was replaced"),
         create(Phase.JUDGED, run, target, outcome, key=f"judged/{run.id}/{target.id}"),
     )

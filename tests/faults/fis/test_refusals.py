@@ -81,7 +81,7 @@ def changed(base: Step, action: dict[str, Any] | None = None, **target: Any) -> 
         ),
         ([stress("web")], {"stopConditions": [{"source": "none"}]}, "no stop condition"),
         ([stress("web")], {"experimentOptions": {"accountTargeting": "multi-account"}}, "multi-account"),
-        ([tagged("eks:pod-delete", "aws:eks:pod", "web")], {}, "aws:eks:pod, whose opt-in cannot be checked"),
+        ([tagged("eks:pod-delete", "aws:eks:pod", "web")], {}, "aws:eks:pod, which cannot be checked for opt-in"),
         ([tagged("fis:inject-api-internal-error", fis.ROLE, "web")], {}, "list them in resourceArns"),
         ([({"actionId": "aws:ssm:start-automation-execution"}, {})], {}, "has no target"),
         ([({"actionId": "aws:fis:wait", "parameters": MINUTE}, {})], {}, "only wait or check alarms"),
@@ -144,7 +144,7 @@ def test_an_experiment_of_the_same_template_must_have_ended(ask: Questions) -> N
     [
         ("simian-army/opt-out", "blast-radius: the fault also affects 2 other targets, and 1 of them did not opt in"),
         ("eks:cluster-name", "a Kubernetes node"),
-        ("simian-army/held", "already has a fault"),
+        ("simian-army/held", "already has an active fault"),
     ],
 )
 def test_one_candidate_is_enough_to_refuse_although_fis_might_choose_another(
@@ -366,7 +366,7 @@ def test_a_template_spares_the_database_of_the_ledger(ask: Questions, host: str)
     for resource_type, resource in ((fis.DB_CLUSTER, cluster["DBClusterArn"]), (fis.DB, member["DBInstanceArn"])):
         template = fis.Template(targets={"a": TemplateTarget(resource_type, (resource,))})
         reach = ask.app.platforms["aws"].find(template.reach(f"{HOME}/{NORTH}"))
-        assert denied(guard(scene(blast_radius=reach))).endswith("hosts this fleet's ledger")
+        assert denied(guard(scene(blast_radius=reach))).endswith("hosts the agent's own ledger database")
 
 
 @pytest.mark.parametrize(

@@ -30,7 +30,7 @@ def test_six_releases_that_each_pass_alone_fail_before_the_end_until_one_is_name
 
     first, second, third = release(1, "--previous", "v0"), release(2), release(3)
     assert (first.returncode, second.returncode, third.returncode) == (PASS, PASS, FAIL)
-    assert "started a new history" in first.stderr
+    assert "this comparison is the first entry in the release history" in first.stderr
     *_, line, advice, _, verdict = third.stdout.splitlines()
     assert [point.split()[0] for point in line.removeprefix("latency after each release: ").split(",")] == [
         "v1",
@@ -54,7 +54,7 @@ def test_json_and_pages_have_the_line_over_the_releases_also_if_these_have_no_na
         "release-3",
     ]
     assert (page["start"], page["every"]) == ("2026-05-04T10:00:00Z", 60)
-    assert "latency over the releases, from release-0 to release-2" in (tmp_path / "judge.HTML").read_text()
+    assert "latency across releases, from release-0 to release-2" in (tmp_path / "judge.HTML").read_text()
 
 
 def test_a_broken_history_ends_with_2_and_stays(tmp_path: Path) -> None:
@@ -70,7 +70,7 @@ def test_a_broken_history_ends_with_2_and_stays(tmp_path: Path) -> None:
         ("--report judge.md", "must end in .html or .json"),
         ("--report pages/judge.html", "the folder pages does not exist"),
         ("--report h.json --history ./h.json", "would be overwritten"),
-        ("--release v2", "add --history FILE"),
+        ("--release v2", "require --history FILE"),
         ("--history h.json --release ''", "'' is not a valid release name"),
         ("--history h.json --good v7", "cannot mark unknown release 'v7'"),
         ("--history h.json --kayenta", "omit --kayenta"),

@@ -156,7 +156,7 @@ def test_a_task_counts_once_its_load_balancer_finds_it_healthy(ecs: Containers, 
     assert health(aws).whole
     ecs.state.unhealthy.add(first["taskArn"])
     assert health(aws).up == {task["taskArn"] for task in others}
-    assert health(aws).detail.endswith("(1 more running but not healthy in the load balancer)")
+    assert health(aws).detail.endswith("(1 more running, but not passing load balancer health checks)")
     with (
         failing(ecs.world.server, "elasticloadbalancing:DescribeTargetHealth", "AccessDenied"),
         pytest.raises(Forbidden),

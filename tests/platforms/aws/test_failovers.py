@@ -65,7 +65,7 @@ def members(*tiers: int, writer: int = 1) -> list[dict[str, Any]]:
             CLUSTER,
             "orders",
             {"GlobalClusterIdentifier": "world", "DBClusterMembers": members(1, 1, writer=0)},
-            "0 writers.*its primary cluster",
+            "0 writers.*primary cluster",
         ),
         (INSTANCE, "orders", {"MultiAZ": False}, "no standby"),
         (INSTANCE, "orders", {"DBInstanceStatus": "backing-up"}, "is backing-up; wait"),
@@ -211,10 +211,10 @@ def test_the_test_failovers_of_a_day_are_limited(world: World, aws: Aws) -> None
         caches.report("other", "replication-group", "Test Failover API called for node group 1", timedelta(hours=hours))
     fault = prepared(aws, CACHE)
     caches.failovers += ["in another region"] * 15
-    with pytest.raises(Refused, match=r"APICallRateForCustomerExceeded.*15 test failovers in 24 h"):
+    with pytest.raises(Refused, match="APICallRateForCustomerExceeded.*15 test failovers in 24 h"):
         inject(aws, fault)
     caches.report("other", "replication-group", "Test Failover API called for node group 1")
-    with pytest.raises(Refused, match=r"this region had 15 test failovers in 24 h.*wait until"):
+    with pytest.raises(Refused, match="this region has had 15 test failovers in the last 24 h.*wait until"):
         prepared(aws, CACHE)
 
 
@@ -224,7 +224,7 @@ def test_nothing_is_requested_once_another_failover_has_begun_or_ended(world: Wo
     ours, theirs = prepared(aws, sample), prepared(aws, sample)
     inject(aws, theirs)
     for _ in range(4):  # each try lets it go on by a step
-        with pytest.raises(Refused, match="its state changed after it was checked"):
+        with pytest.raises(Refused, match="the target's state changed after the safety checks"):
             inject(aws, ours)
     assert len(world.writes()) == 1
 
@@ -234,7 +234,7 @@ def test_a_read_that_fails_before_the_request_is_a_refusal(world: World, aws: Aw
     fault = prepared(aws, CLUSTER)
     with (
         failing(world.server, "rds:DescribeEvents", "InternalFailure", 500),
-        pytest.raises(Refused, match="no failover"),
+        pytest.raises(Refused, match="failover was not started"),
     ):
         inject(aws, fault)
 
@@ -244,7 +244,7 @@ def test_a_cache_that_shows_no_tags_has_not_opted_in_and_hides_no_other(world: W
     make(world, CACHE).show("orders", Status="modifying")
     verdicts = {each.name: consent("chaos", "db-failover", each, own=True) for each in aws.find(Selector("cache"))}
     assert (verdicts["carts"].allowed, verdicts["orders"].allowed) == (True, False)
-    assert verdicts["orders"].reason == "AWS does not return tags while a cache is modifying"
+    assert verdicts["orders"].reason == "AWS returns no tags for a cache with status modifying"
     with failing(world.server, "elasticache:ListTagsForResource"), pytest.raises(Forbidden):
         aws.find(Selector("cache", names=("orders",)))
 

@@ -33,7 +33,7 @@ def test_a_mark_is_read_from_the_tags_that_it_was_written_to() -> None:
     tags = aws_marks.to_tags(MARK)
     full = {f"k{number}": "" for number in range(50 - len(tags))}
     aws_marks.check_room({**full, **tags, "aws:one": ""}, tags)
-    with pytest.raises(Refused, match="AWS allows 50"):
+    with pytest.raises(Refused, match="3 tags .* 48 tags.* 50"):
         aws_marks.check_room({**full, "one": ""}, tags)
 
 

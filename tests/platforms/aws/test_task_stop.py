@@ -37,7 +37,7 @@ def on_first(aws: Aws, names: str = "shop/web/*") -> Fault:
     ("service", "reason"),
     [
         ({"desiredCount": 1}, "stopping the service's only task"),
-        ({"status": "DRAINING"}, "its service is DRAINING"),
+        ({"status": "DRAINING"}, "the service is DRAINING"),
         ({"status": "INACTIVE"}, "cannot read the task's service"),
         ({"deployments": [deployment("IN_PROGRESS")]}, "being deployed .ecs-svc/7 is IN_PROGRESS"),
         ({"deployments": [deployment(), deployment(status="ACTIVE")]}, "being deployed .the service has 2 deployments"),

@@ -106,7 +106,7 @@ def test_a_zone_is_left_only_if_the_others_can_take_over(world: ZonalWorld, aws:
     world.balancers.make("most", {}, world.balancers.start_instances({}, (0, 2, 1)))
     world.balancers.make("one", {}, world.balancers.start_instances({}, (0, 2, 0)))
     assert "2 of 3 healthy targets of target group most are in eu-west-1b" in refusal(aws, "most", zone=B)
-    assert "it has no members in eu-west-1a" in refusal(aws, "most", zone=A)
+    assert "the resource has no capacity in eu-west-1a" in refusal(aws, "most", zone=A)
     assert prepared(aws, "most").undo == {"zone": C}
     assert prepared(aws, "most", zone=B, max_percent=67).undo == {"zone": B}
     assert "can be shifted: all healthy targets of target group one are in" in refusal(aws, "one", max_percent=100)
@@ -157,7 +157,7 @@ def test_page_sizes_are_accepted(world: ZonalWorld) -> None:
     [
         (["healthy", "unhealthy", "healthy"], "10.0.1.1 in target group shop is unhealthy; wait until", False),
         (["healthy", "draining", "unused"], "all healthy targets of target group shop are in eu-west-1a", True),
-        (["unused", "unused", "unused"], "it has no healthy target", False),
+        (["unused", "unused", "unused"], "no zone has healthy targets", False),
     ],
 )
 def test_only_healthy_targets_count(world: ZonalWorld, aws: Aws, states: list[str], reason: str, whole: bool) -> None:
@@ -173,7 +173,7 @@ def test_a_target_in_an_unknown_zone_is_a_reason_to_refuse(world: ZonalWorld, aw
 
 
 def test_a_hold_under_a_minute_is_refused(world: ZonalWorld, aws: Aws) -> None:
-    assert "zone-shift requires a hold of at least 1 min, not 59 s" in refusal(aws, seconds=59)
+    assert "zone-shift requires a duration (`hold`) of at least 1 min, not 59 s" in refusal(aws, seconds=59)
 
 
 @pytest.mark.parametrize("kind", ["load-balancer", "asg", "eks-cluster"])
@@ -188,7 +188,7 @@ def test_the_refusal_says_how_to_enable_zonal_shift(world: ZonalWorld, aws: Aws,
 
 def test_a_balancer_behind_another_is_shifted_by_that_one(world: ZonalWorld, aws: Aws) -> None:
     world.balancers.make("edge", {}, [prepared(aws).target.id], "network")
-    assert "it is a target of the Network Load Balancer edge" in refusal(aws)
+    assert "is a target of the Network Load Balancer edge" in refusal(aws)
     fault = prepared(aws, "edge")
     assert ZoneShift(aws).blast_radius(fault) == Selector("target-group", (fault.target.scope,), names=("shop",))
 
@@ -447,5 +447,5 @@ def test_rules_report_groups_that_cannot_do_without_a_zone_or_leave_it(world: Zo
     run_aws(world, advice(world, "asg-zonal-shift", **rules))
     (finding,) = check(world, **rules)
     assert finding.target.name == "lopsided"
-    assert finding.detail.startswith("2 of its 3 instances in service are in eu-west-1a")
+    assert finding.detail.startswith("2 of the group's 3 in-service instances are in eu-west-1a")
     assert {request.service for request in world.server.asked} == {"sts", "autoscaling"}

@@ -75,7 +75,7 @@ def test_a_request_takes_the_proxy_and_logs_in_there() -> None:
 
 def test_the_scheme_of_a_url_may_have_capitals() -> None:
     assert open_session(Access("HTTPS://127.0.0.1:1")).connections._tls
-    with pytest.raises(ValueError, match="not a valid URL"):
+    with pytest.raises(ValueError, match="invalid server URL"):
         open_session(Access("ftp://127.0.0.1:1"))
 
 

@@ -36,13 +36,13 @@ BAD_SELECTOR = {"selector": {"matchExpressions": [{"key": "app", "operator": "Li
     [
         (budget(), 1, "PDB shop/web: 1 disruptions allowed, 3 healthy, 2 needed"),
         (budget(disruptionsAllowed=0), 0, "PDB shop/web: 0 disruptions allowed, 3 healthy, 2 needed"),
-        (budget(generation=2), 0, "PDB shop/web: its status is out of date (generation 2, observed 1)"),
+        (budget(generation=2), 0, "PDB shop/web: the status is out of date (generation 2, observed 1)"),
         (
             budget(disruptionsAllowed="1"),
             None,
-            "PDB shop/web: its status does not report how many disruptions are allowed",
+            "PDB shop/web: the status does not report how many disruptions are allowed",
         ),
-        (budget(spec=BAD_SELECTOR), None, 'its selector cannot be read: "Like" is not'),
+        (budget(spec=BAD_SELECTOR), None, 'invalid selector: "Like" is not'),
     ],
 )
 def test_the_status_of_a_budget_says_how_many_may_go(found: Obj, room: int | None, detail: str) -> None:

@@ -46,10 +46,10 @@ def test_a_plugin_is_told_about_the_cluster(tmp_path: Path) -> None:
         (
             "echo first >&2; echo 'token has expired' >&2; exit 3",
             {},
-            r"log in again \(it exited with code 3: token has expired\)",
+            r"\(the plugin exited with code 3: token has expired\); log in again",
         ),
-        ("echo secret", {}, r"log in again \(its output cannot be parsed: .*\)"),
-        (f"echo '{ANSWER % 'v2'}'", {}, "its output uses v2 instead of client.authentication.k8s.io/v1"),
+        ("echo secret", {}, r"\(cannot parse the plugin's output: .*\); log in again"),
+        (f"echo '{ANSWER % 'v2'}'", {}, "the plugin returned apiVersion v2 instead of client.authentication.k8s.io/v1"),
         (f"echo '{ANSWER % API}' | sed s/token/user/", {}, "neither a token nor a certificate"),
         ("", {"command": "no-such-program", "install_hint": "Get it from us."}, "is not installed. Get it from us."),
         ("", {"interactive_mode": "Always"}, "needs an interactive terminal, but none is available"),

@@ -32,7 +32,7 @@ def test_a_target_that_is_read_has_all_facts_and_one_that_is_found_those_that_ar
             subject = {"images": {}, "revision": None}
             assert found.facts == {"resourceVersion": "1", **state, "places": {"node": ["n1"]}, **subject}
             web["metadata"]["labels"] = 7
-            with pytest.raises(PlatformError, match="cannot be read"):
+            with pytest.raises(PlatformError, match="pod shop/web: cannot parse"):
                 cluster.read(target)
 
 

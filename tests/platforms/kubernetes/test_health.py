@@ -70,7 +70,7 @@ def condition(kind: str, status: str = "True") -> Obj:
         ({"conditions": [condition("Suspended")]}, False, "is not running"),
         ({"conditions": [condition("Suspended", "False"), condition("Complete")]}, True, "is done"),
         ({"conditions": [condition("Failed")]}, False, "failed: it took too long"),
-        ({}, None, "no controller has started"),
+        ({}, None, "has not started"),
         (None, None, "is gone"),
     ],
 )

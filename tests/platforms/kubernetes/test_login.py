@@ -66,7 +66,9 @@ def test_the_token_is_that_of_the_user(use: Use, tmp_path: Path) -> None:
             with closing(use(server.url, user)) as cluster:
                 cluster.identities()
             assert server.requests[-1].headers["authorization"] == f"Bearer {token}"
-        with pytest.raises(PlatformError, match=r"context 'shop': .* \(exec\) returned no credentials: log in again"):
+        with pytest.raises(
+            PlatformError, match=r"context 'shop': .* \(exec\) returned no credentials .*; log in again"
+        ):
             use(server.url, {"exec": {**plugin, "args": ["-c", "exit(1)"]}})  # it does not go on as anonymous
 
 
@@ -99,7 +101,7 @@ def test_impersonation_is_sent_with_every_request(use: Use) -> None:
 
 def test_a_token_that_no_header_can_hold_is_never_shown(use: Use) -> None:
     with serving(lambda _: ANSWER) as server, closing(use(server.url, {"token": "secret\nvalue"})) as cluster:
-        with pytest.raises(PlatformError, match="this context's credentials are not valid") as caught:
+        with pytest.raises(PlatformError, match="this context's credentials contain characters not allowed") as caught:
             cluster.identities()
     assert "secret" not in str(caught.value)
     assert caught.value.__suppress_context__, "a traceback would show the token"
@@ -126,16 +128,16 @@ def test_commands_in_containers_take_the_proxy_of_the_cluster(use: Use) -> None:
 def test_a_cluster_that_is_not_named_exactly_is_a_mistake(use: Use) -> None:
     use("http://127.0.0.1", {}).close()
     for settings, words in (
-        (ClusterSettings(context="nope"), r"there is no context 'nope' in .*config; known: shop"),
+        (ClusterSettings(context="nope"), r"context 'nope' not found in .*config; available contexts: shop"),
         (ClusterSettings(context="in-cluster"), r"`in-cluster` context cannot be used.*run in a pod"),
-        (ClusterSettings(), "set the context"),
-        (ClusterSettings(url="http://127.0.0.1", context="shop"), "set the context"),
+        (ClusterSettings(), "context is required"),
+        (ClusterSettings(url="http://127.0.0.1", context="shop"), "context is required"),
     ):
         with pytest.raises(ConfigError, match=words):
             login(settings)
     for user, words in (
-        ({"as-groups": ["admins"]}, "its user has as-groups without `as`"),
-        (None, "its user 'u' is not defined"),
+        ({"as-groups": ["admins"]}, "the user entry sets `as-groups`, which requires `as`"),
+        (None, "user 'u' is not defined in the kubeconfig"),
     ):
         with pytest.raises(ConfigError, match=words):
             use("http://127.0.0.1", user)
@@ -149,7 +151,7 @@ def test_a_cluster_that_is_not_named_exactly_is_a_mistake(use: Use) -> None:
         with pytest.raises(ConfigError, match="cannot be used"):
             login(ClusterSettings(context="shop"))
     kubeconfig.unlink()
-    with pytest.raises(ConfigError, match="there is no kubeconfig"):
+    with pytest.raises(ConfigError, match="no kubeconfig"):
         login(ClusterSettings(context="shop"))
 
 

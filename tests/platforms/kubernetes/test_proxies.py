@@ -175,6 +175,6 @@ def test_a_proxy_that_does_not_know_us_says_so(connect: Connect) -> None:
 
 @pytest.mark.parametrize("url", ["ftp://ann:secret@proxy:1", "http://ann:se/cret@proxy", "http://", "http://[proxy"])
 def test_the_url_of_a_proxy_that_cannot_be_used_is_not_shown(url: str, connect: Connect) -> None:
-    with pytest.raises(ConfigError, match="its proxy URL") as caught:
+    with pytest.raises(ConfigError, match="the proxy URL") as caught:
         connect(url)
     assert "cret" not in str(caught.value)

@@ -119,9 +119,9 @@ def test_a_proxy_whose_name_fits_into_no_path_is_left_out() -> None:
             assert {log["event"] for log in logs} == {"unreadable"}
             target = at(server.url, "a/../good")
             for ask in (toxiproxy.get, lambda target: toxiproxy.add(target, MARK, LATENCY)):
-                with pytest.raises(PlatformError, match="cannot be addressed"):
+                with pytest.raises(PlatformError, match="cannot be used in a URL"):
                     ask(target)
-            with pytest.raises(PlatformError, match="cannot be addressed"):
+            with pytest.raises(PlatformError, match="cannot be used in a URL"):
                 toxiproxy.remove(target, MARK)
 
 
@@ -131,13 +131,13 @@ TOXIC: dict[str, Any] = {"type": "latency", "attributes": {"latency": 5}}
 @pytest.mark.parametrize(
     ("change", "words"),
     [
-        ({"type": "wish"}, "unknown toxic type 'wish'; known: bandwidth, latency"),
+        ({"type": "wish"}, "unknown toxic type 'wish'; valid types: bandwidth, latency"),
         ({"stream": "UPSTREAM"}, "stream is 'UPSTREAM'; allowed: downstream or upstream"),
         ({"toxicity": 7}, "toxicity is 7; use a number, above 0, up to 1"),
         ({"toxicity": True}, "toxicity is True"),
         ({"attributes": {"latency": -1}}, "latency is -1; use a whole number of milliseconds from 0 to 60000"),
         ({"attributes": {"latency": 1.5}}, "latency is 1.5"),
-        ({"attributes": {"delay": 5}}, "a latency toxic has no attribute delay; known: latency, jitter"),
+        ({"attributes": {"delay": 5}}, "a latency toxic has no attribute delay; valid attributes: latency, jitter"),
         ({"attributes": [5]}, "allowed keys: latency, jitter"),
         ({"name": "x"}, "unknown toxic field name"),
         ({"type": "slicer", "attributes": {}}, "`average_size` must be greater than `size_variation`"),
@@ -151,13 +151,13 @@ def test_a_toxic_that_makes_no_sense_is_refused(change: dict[str, Any], words: s
 @pytest.mark.parametrize(
     ("change", "answer", "words"),
     [
-        ({"attributes": {"latency": 0, "jitter": 0}}, None, "changed the toxic .*latency': 0"),
+        ({"attributes": {"latency": 0, "jitter": 0}}, None, "differs from the request: .*latency': 0"),
         ({"toxicity": 0.5}, None, "toxicity 0.5 instead of 1"),
         ({"stream": "upstream"}, None, "stream 'upstream' instead of 'downstream'"),
         ({"name": "x"}, None, "does not list it"),
-        ({}, toxi_error(403, "no"), "was added, but its effect is unknown"),
-        ({}, Reply(200, "what?"), "was added, but its effect is unknown"),
-        ({}, Reply(404, "page"), "was added, but its effect is unknown"),
+        ({}, toxi_error(403, "no"), "added .*, but could not verify the result"),
+        ({}, Reply(200, "what?"), "added .*, but could not verify the result"),
+        ({}, Reply(404, "page"), "added .*, but could not verify the result"),
     ],
 )
 def test_a_toxic_that_is_not_on_the_server_as_it_was_sent_may_have_any_effect(
@@ -183,7 +183,7 @@ def test_toxics_that_were_added_before_one_failed_may_have_an_effect() -> None:
     with serving(lambda request: next(posts) if request.method == "POST" else Reply(200, proxy("p"))) as stub:
         with (
             connected(stub.url) as toxiproxy,
-            pytest.raises(Unknown, match="1 of 3 toxics were added, then: .*400 bad"),
+            pytest.raises(Unknown, match="after adding 1 of 3 toxics: .*400 bad"),
         ):
             toxiproxy.add_all(at(stub.url, "p"), MARK, [LATENCY] * 3)
 

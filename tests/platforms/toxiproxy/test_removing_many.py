@@ -104,7 +104,7 @@ def test_without_a_readable_list_nothing_is_proved() -> None:
         assert not [line for line in requests if line.startswith("DELETE")]
         assert all("GET http://127.0.0.1" in removal.trouble and not removal.removed for removal in removals)
     removals, _ = remove_all(ProxyServer(lists=[None, *failed]))
-    assert all("removal sent, but its effect is unknown" in removal.trouble for removal in removals)
+    assert all("the removal was requested but could not be verified" in removal.trouble for removal in removals)
     unreadable = proxies(proxy("p0"), proxy("p1", toxics=[7]), proxy("p2"), proxy("p3"))
     for lists in ([unreadable], [None, unreadable]):
         removals, _ = remove_all(ProxyServer(lists=list(lists)))
@@ -123,7 +123,7 @@ def test_what_is_not_sent_in_time_follows_with_the_next_attempt(monkeypatch: pyt
         marked = add_toxics(toxiproxy, stub, server)
         first, second = toxiproxy.remove_all(marked), toxiproxy.remove_all(marked)
     assert [(removal.removed, removal.under_way) for removal in first] == [(True, False)] * 2 + [(False, True)] * 2
-    assert "p2: pending; other removals took 10 s" in first[2].trouble
+    assert "p2: removal deferred; the batch exceeded 10 s" in first[2].trouble
     assert [removal.removed for removal in second] == [False, False, True, True]
 
 
@@ -143,6 +143,6 @@ def test_removals_are_sent_together_and_a_server_that_is_away_keeps_back_no_othe
             others = [(at(away, "p"), MARK), (at(not_configured.url, "p"), MARK), bad_run]
             removals = toxiproxy.remove_all([*others, *marked])
         assert not_configured.requests == []
-    words = ["cannot be reached", "is not on a configured endpoint", "not a valid toxic name"]
+    words = ["connection failed", "is not on a configured endpoint", "not a valid toxic name"]
     assert [word in removal.trouble for word, removal in zip(words, removals[:3], strict=True)] == [True] * 3
     assert [removal.removed for removal in removals[3:]] == [True] * 4

@@ -50,7 +50,7 @@ def test_all_servers_are_asked_and_one_that_is_away_is_named() -> None:
                 lambda: list(toxiproxy.marked()),
             ]
             for ask in asks:
-                with pytest.raises(PlatformError, match=f"{away}/.*cannot be reached"):
+                with pytest.raises(PlatformError, match=f"{away}/.*connection failed"):
                     ask()
             evidence = list(toxiproxy.check([]))
             assert [line.holds for line in evidence] == [True, False, True]
@@ -101,7 +101,7 @@ def test_only_configured_servers_are_used() -> None:
                 ask(at(other.url, "p"))
         assert [write for write in other.writes if write.user_agent.startswith("simian")] == []
     for urls in ((), ("127.0.0.1:8474",), ("ftp://a",), ("http://a/path",), ("http://me:secret@a",), ("http://a:x",)):
-        with pytest.raises(ConfigError, match=r"platforms.toxiproxy.endpoints: .* is not a valid URL"):
+        with pytest.raises(ConfigError, match=r"platforms.toxiproxy.endpoints: expected URLs"):
             Toxiproxy.connect(ToxiproxySettings(urls))
 
 
@@ -126,7 +126,7 @@ def test_a_server_that_a_client_blocks_is_told_from_one_that_is_away() -> None:
     blocked = serving(lambda request: Reply(200, {"version": "2.12.0"}) if request.path == "/version" else hang)
     with blocked as stub, connected(stub.url, clock=FakeClock(), timeout=0.3) as toxiproxy:
         for ask in (toxiproxy.get, lambda target: toxiproxy.servers[0].delete_toxic(target.name, "a")):
-            with pytest.raises(PlatformError, match=r"a client of one proxy has stopped reading.*restart toxiproxy"):
+            with pytest.raises(PlatformError, match=r"clients has stopped reading.*restart toxiproxy"):
                 ask(at(stub.url, "p"))
     with serving(lambda _: hang) as stub, connected(stub.url, clock=FakeClock(), timeout=0.3) as toxiproxy:
         with pytest.raises(PlatformError, match=r"no response within 0.3 s \((?!.*hang)"):
