@@ -84,7 +84,7 @@ class SteadyStateSection(ProbeSection):
         le=timedelta(hours=1),
         description=(
             "Time allowed for the probe to recover, measured from the end of the fault (or from injection, for an "
-            "instantaneous fault). If set, a failing probe does not end the fault early."
+            "momentary fault). If set, a failing probe does not end the fault early."
         ),
     )
     tolerated: bool = Field(

@@ -103,7 +103,7 @@ class MemoryFleet:
 
 @contextmanager
 def open_fleet(folder: Path, targets: Sequence[Target], limits: Limits) -> Iterator[MemoryFleet]:
-    """Open a fleet with one monkey, which injects an instantaneous fault into one target at a time."""
+    """Open a fleet with one monkey, which injects a momentary fault into one target at a time."""
     clock = TickingClock()
     fault = cast(FaultKind, Lever(held=False, name=FAULT))
     with SqlLedger.open(f"sqlite:///{folder / 'fleet.db'}", b"k" * 32) as ledger:

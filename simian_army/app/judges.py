@@ -72,12 +72,12 @@ def comparison_settings(
 def with_judges(guard: ProbesGuard, comparisons: Mapping[str, ComparisonSettings], kinds: FaultKinds) -> ProbesGuard:
     """Return a copy of the `probes` guard that also denies a fault if the monkey's ``judge`` could not evaluate it.
 
-    For example, an instantaneous fault leaves no time to compare metrics.
+    For example, a momentary fault leaves no time to compare metrics.
     """
 
     def check(comparison: ComparisonSettings, fault: Fault, group: Sequence[Target]) -> str:
         if not kinds[fault.kind].reversible:
-            return f"{JUDGE}: {fault.kind} is instantaneous, so metrics cannot be compared during it: remove `judge`"
+            return f"{JUDGE}: {fault.kind} is momentary, so metrics cannot be compared during it: remove `judge`"
         return comparison.check(fault, group)
 
     return replace(guard, judges={name: partial(check, comparison) for name, comparison in comparisons.items()})

@@ -362,7 +362,7 @@ def _run_json(run: Forecast) -> dict[str, Any]:
 
 
 SHORTEST = timedelta(minutes=1)
-"""The minimum length of a calendar event, used for instantaneous faults such as a pod eviction."""
+"""The minimum length of a calendar event, used for momentary faults such as a pod eviction."""
 
 
 def to_calendar(upcoming: UpcomingRuns) -> str:

@@ -104,7 +104,7 @@ def _undo(plugin: Plugin) -> Iterator[str]:
     if about and plugin.options.own_opt_in:
         yield f"This fault requires a separate opt-in: simian-army/chaos.{plugin.name}=enabled."
     if about and not about["reversible"]:
-        over = "ends when the platform finishes the operation" if plugin.options.effect_takes else "is instantaneous"
+        over = "ends when the platform finishes the operation" if plugin.options.effect_takes else "is momentary"
         yield f"The fault {over}, so there is nothing to revert."
     elif about:
         yield f"Held, then reverted: {_restored(about['restores'])}."

@@ -39,7 +39,7 @@ _PARAMETER = re.compile(r"^    (\w+): (.*?)(?=^    \w+: |\Z)", re.MULTILINE | re
 IMPORT = 15.0  # seconds allowed for importing a third-party plug-in: large libraries on a cold disk are slow
 
 UNKNOWN_END = f"unknown; assume that {STAYS}"
-NOTHING_TO_REVERT = "instantaneous: nothing to revert"
+NOTHING_TO_REVERT = "momentary: nothing to revert"
 """Default texts for ``without_agent``, which explains what happens to a fault if both the agent and watchdog die.
 
 ``UNKNOWN_END`` is used for reversible faults, and ``NOTHING_TO_REVERT`` for all others.

@@ -26,7 +26,7 @@ REASONS: dict[State, str] = {
     "recorded": "{fault} (run {run}) is active until {time} according to the watchdog, but is not in the ledger",
     "recovering": "the workload has not yet recovered from {fault} (run {run}); the deadline is {time}",
     "unchecked": "recovery from {fault} (run {run}) was not observed by {time}, which counts as a failure",
-    "failed": "the {fault} test (run {run}) failed at {time}, and no analysis has been recorded: {detail}",
+    "failed": "{fault} (run {run}) failed at {time}, and no analysis has been recorded: {detail}",
 }
 
 ANALYSE = "To unblock releases (including one that fixes the problem), record the cause and remedy", "analyse {}"

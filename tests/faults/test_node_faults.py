@@ -120,7 +120,7 @@ def test_a_drain_takes_effect_once_one_pod_has_left_or_if_there_is_none() -> Non
     port.pods = [CART]
     result = kind.observe(fault)
     assert result.holds
-    assert result.detail == "cordoned, marked; 1 of 2 pods evicted, 1 stay: 1 of shop/Deployment/cart"
+    assert result.detail == "cordoned, marked; 1 of 2 pods evicted, 1 remaining: 1 of shop/Deployment/cart"
     kind, fault, _ = node().inject("node-drain")
     assert kind.observe(fault).holds
 

@@ -135,7 +135,7 @@ class RequestedRun(Struct):
         if event.phase is Phase.DENIED:
             return event.target not in self.needed_approval  # the run's summary lists all denials
         if event.phase is Phase.OBSERVED:
-            return not self.record.faults[event.target].is_held  # an instantaneous fault's result follows immediately
+            return not self.record.faults[event.target].is_held  # a momentary fault's result follows immediately
         return event.phase in (Phase.MEASURED, Phase.CONCLUDED)  # the steady-state table at the end shows these
 
 

@@ -86,7 +86,7 @@ def observe_evictions(port: KubernetesEvictPort, pods: Sequence[Target]) -> Evid
     staying = [pod for pod in pods if pod.id in present]
     evicted = len(pods) - len(staying)
     detail = f"{evicted} of {len(pods)} pods evicted"
-    return Evidence(evicted > 0, f"{detail}, {len(staying)} stay: {count_groups(staying)}" if staying else detail)
+    return Evidence(evicted > 0, f"{detail}, {len(staying)} remaining: {count_groups(staying)}" if staying else detail)
 
 
 def is_inactive(pod: Target) -> bool:

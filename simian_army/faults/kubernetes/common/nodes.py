@@ -81,7 +81,7 @@ def _read_nodes(port: KubernetesBatchPort, targets: Sequence[Target]) -> Mapping
 
 def _not_patched(target: Target, node: Json | None, undo: Json) -> Evidence:
     if node is None:
-        return Evidence(holds=True, detail="the node no longer exists, so there is nothing to revert")
+        return Evidence(holds=True, detail="the node was deleted, so there is nothing to revert")
     return unmarked_evidence(target, node, uncordon_patch(node, undo))
 
 
