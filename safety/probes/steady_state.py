@@ -81,8 +81,11 @@ class SteadyState(Value):
         named = dict[str, tuple[SteadyStateProbe, ProbeRequest | ProbeResult]]()
         for probe, check in checks.values():
             name = probe.name or (check.where if isinstance(check, ProbeRequest) else probe.configured.name)
-            if name in named:  # two pages on one server would collide, because paths are not shown
-                name = f"{name} ({probe.configured.name})"
+            # Names collide because they omit details, such as a URL's path. No check may replace another.
+            base, number = name, 0
+            while name in named:
+                number += 1
+                name = f"{base} ({probe.configured.name}{f', {number}' if number > 1 else ''})"
             named[name] = probe, check
         return named
 
