@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import gc
 import os
-from functools import lru_cache
+from functools import lru_cache, partial
 
 import botocore.hooks
 import botocore.session
 
+from simian_army.cli.commands import LazyCommands
 from simian_army.faults.kubernetes.secret_fault import secret_backup
 from simian_army.ledger import sqlite
 from simian_army.recovery.watchdog import heartbeat
@@ -33,5 +34,8 @@ def take_shortcuts() -> None:
     botocore.hooks.accepts_kwargs = lru_cache(1000)(botocore.hooks.accepts_kwargs)
     rename = botocore.hooks.EventAliaser(None)._alias_event_name  # it caches its results
     botocore.hooks.EventAliaser._alias_event_name = staticmethod(rename)
+    # Each in-process command would build its options from their type annotations again.
+    get_command = lru_cache(100)(partial(LazyCommands.get_command, None, None))
+    LazyCommands.get_command = lambda _group, _context, name: get_command(name)
     # Full collections would traverse those models, at the cost of a third of an AWS test's CPU time.
     gc.set_threshold(200_000, 10, 10)

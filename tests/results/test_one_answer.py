@@ -20,7 +20,7 @@ from simian_army.core.backends import Ledger
 from simian_army.core.events import EventFactory, Phase, Run
 from simian_army.engine.engine import Engine
 from simian_army.engine.outcome import Candidates, Outcome
-from simian_army.gameday import running_steps
+from simian_army.gameday import executors, running_steps
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.monitoring.metrics import Metrics
 from simian_army.monitoring.notifications.channel import is_clean_outcome
@@ -201,6 +201,7 @@ def test_commands_tell_the_same_result_and_end_with_its_exit_code(
     monkeypatch.setattr(Engine, "fire_among", replay)
     for module in (client, request_handler, running_steps):
         monkeypatch.setattr(module, "POLL_INTERVAL", 0.05)
+    monkeypatch.setattr(executors, "LONGEST_WAIT", 3.0)  # the replayed stuck fault is never reverted
     answers = {}
     with agent_if(shop, agent):
         for now in TABLE:
