@@ -17,7 +17,11 @@ from simian_army.engine.revert import FaultUpdate, OpenFault
 def end_of_momentary(
     context: CheckContext, open_fault: OpenFault, health: Callable[[Target], Health], write: Callable[..., None]
 ) -> FaultUpdate | None:
-    """Return how an irreversible fault ended, or None if its group has not recovered yet. ``write`` writes events."""
+    """Check whether an irreversible fault, such as a pod deletion, is over.
+
+    Return the update to record in the ledger, or None if the target's group (its Deployment, for example) has not
+    recovered yet. ``write`` is a callback that records any other ledger events.
+    """
     held, kind = open_fault.held, open_fault.held.fault.kind
     if is_followed(context, held.fault):
         return _follow(context, open_fault, health, write)
@@ -113,7 +117,11 @@ def _is_recorded(context: CheckContext, held: HeldFault, phase: Phase) -> bool:
 
 
 def _effect_under_way(context: CheckContext, open_fault: OpenFault) -> str:
-    """Describe what the platform is still doing to the target; empty if it has finished or the fault had no effect."""
+    """Describe a change to the target that is still in progress, such as an ECS task that is still stopping.
+
+    Return an empty string if the change is complete, or if the fault is already inconclusive, for example because it
+    had no effect.
+    """
     if open_fault.inconclusive:
         return ""
     fault = open_fault.held.fault

@@ -1,4 +1,7 @@
-"""Step 8, observe: verify that the fault has its intended effect, after the injection and while it is active."""
+"""Verify that a fault has its intended effect, both right after the injection and while the fault is active.
+
+This is step 8 of a monkey's run.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +30,9 @@ LONGEST_SHUTDOWN = 60.0
 
 
 MAX_EFFECT_CHECKS = 10.0
-"""The maximum number of checks per second, across all active faults, that a fault is still in effect.
+"""The rate limit for checking that faults are still in effect, in checks per second across all active faults.
 
-As long as this limit allows, each fault's effect is checked whenever its target's opt-in is rechecked.
+Within this limit, a fault's effect is checked every time its target's opt-in is rechecked.
 """
 
 
@@ -63,9 +66,10 @@ def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callabl
 
 
 class EffectCheck(Struct):
-    """Detects when another user or controller undoes an active fault, or when a fault takes effect late.
+    """Periodically checks that active faults are in effect.
 
-    ``lock`` protects the state of the active faults, and ``write`` writes events.
+    This detects faults that another user or controller has undone, and faults that take effect late. ``lock`` protects
+    the state of the active faults, and ``write`` records events in the ledger.
     """
 
     context: EngineContext
@@ -73,7 +77,10 @@ class EffectCheck(Struct):
     write: Callable[..., None]
 
     def check(self, open_fault: OpenFault, among: int) -> None:
-        """Observe the fault once, if a check is due. ``among`` is the number of active faults."""
+        """Check whether the fault is in effect, unless it was checked too recently.
+
+        ``among`` is the number of active faults. The more there are, the less often each one is checked.
+        """
         held, now = open_fault.held, self.context.clock.monotonic()
         if now < open_fault.next_look:
             return
@@ -106,9 +113,9 @@ def _observe(kind: FaultKind, held: HeldFault) -> Evidence:
 
 
 def is_followed(context: CheckContext, fault: Fault) -> bool:
-    """Return True for a slow, irreversible fault, such as a database failover.
+    """Return whether the engine must poll for this fault's effect in the background.
 
-    The ``FaultHolder`` polls for the effect of such a fault in the background.
+    That is the case for faults that are both slow and irreversible, such as a database failover.
     """
     options = context.kinds.options[fault.kind]
     return options.effect_takes is not None and not options.reversible

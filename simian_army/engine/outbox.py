@@ -70,7 +70,7 @@ class Outbox(Struct):
             self._keep()
 
     def _write_waiting(self) -> None:
-        """Write the spooled events, and then those in memory."""
+        """Write the buffered events to the ledger: first those in the spool file, then those in memory."""
         spooled, size = self._read_spool()
         with self._waiting_lock:
             waiting = tuple(self._waiting)
@@ -131,7 +131,10 @@ class Outbox(Struct):
 
 
 class LedgerRetries(Struct):
-    """Periodically writes buffered events to the ledger, along with events for halts that were set or lifted."""
+    """Periodically retries writing buffered events to the ledger.
+
+    Each attempt also records any halt (emergency stop) that has been set or lifted in the meantime.
+    """
 
     ledger: Ledger
     halts: HaltSwitch
@@ -140,7 +143,10 @@ class LedgerRetries(Struct):
     _writing: bool = False
 
     def start(self, now: float) -> bool:
-        """Return True if a ledger write is due and none is running. The caller must then call ``write_waiting``."""
+        """Claim the next write attempt. Return False if it is not due yet, or if another attempt is still running.
+
+        If this returns True, the caller must call ``write_waiting``.
+        """
         if self._writing or now < self._next:
             return False
         self._next, self._writing = now + RETRY_EVERY, True

@@ -66,12 +66,12 @@ def denial(guard: str, reason: str, *, final: bool = False) -> Verdict:
 
 
 class Candidates(Value):
-    """The result of screening a monkey's targets. It records which are eligible, and why the others are not.
+    """The targets that a monkey found, with those that are eligible for a fault and the reasons why the rest are not.
 
-    - ``spared``: the number of denied targets, by guard and reason.
-    - ``around``: set only if the run is restricted to one target or group. It then holds all of the monkey's targets,
-      so that percentages are still based on the full set.
-    - ``unwilling``: the groups in which no member has opted in.
+    - ``spared``: the number of denied targets, keyed by ``(guard, reason)``.
+    - ``around``: all of the monkey's targets, if the run is restricted to one target or group; otherwise empty. This
+      lets percentages be calculated from the full set.
+    - ``unwilling``: the groups, such as Deployments, in which no target has opted in.
     """
 
     found: Sequence[Target]
@@ -97,7 +97,10 @@ class Candidates(Value):
         return Counter(map(attrgetter("kind", "scope"), self.around or self.found))
 
     def reasons(self) -> list[IneligibleRow]:
-        """Return why targets were denied: guard, reason and count, most frequent first."""
+        """Return one row for each reason why targets were denied, most frequent first.
+
+        Each row has the guard, the reason and the number of targets.
+        """
         rows = self.spared.most_common()
         named = [IneligibleRow(guard=guard, reason=reason, count=count) for (guard, reason), count in rows[:NAMED]]
         rest = sum(count for _, count in rows[NAMED:])
@@ -107,8 +110,8 @@ class Candidates(Value):
 class Neighbours(Value):
     """An index of the targets that a monkey found, shared by all checks in a run.
 
-    It is used to look up the members of a target's group, and to count the targets of one kind in a scope, such as a
-    namespace. Targets whose id is in ``hidden`` are left out.
+    The checks use it to look up the targets in a group, such as a Deployment's pods, and to count the targets in a
+    scope, such as a namespace. Targets whose id is in ``hidden`` are left out.
     """
 
     groups: Mapping[str, Sequence[Target]]
@@ -117,16 +120,16 @@ class Neighbours(Value):
 
     @classmethod
     def of(cls, candidates: Candidates) -> Neighbours:
-        """Group and count the targets that a monkey found."""
+        """Build the index from the targets that a monkey found."""
         return cls(candidates.peers(), candidates.scope_counts())
 
     def peers(self, target: Target) -> Sequence[Target]:
-        """Return the members of the target's group that the monkey found."""
+        """Return the monkey's targets that are in the same group as ``target``, such as the pods of one Deployment."""
         members = self.groups.get(target.group, ())
         return [member for member in members if member.id not in self.hidden] if self.hidden else members
 
     def scope_size(self, target: Target) -> int:
-        """Return how many targets of this kind were found in the target's scope."""
+        """Count the monkey's targets that have the same kind and scope as ``target``, such as pods in one namespace."""
         size = self.scope_sizes.get((target.kind, target.scope), 0)
         if not self.hidden:
             return size
@@ -135,10 +138,12 @@ class Neighbours(Value):
 
 
 class Outcome(Value):
-    """The complete outcome of one run.
+    """The result of one run of a monkey.
 
-    ``want`` is the maximum number of faults to inject, and ``error`` is why the run ended early. ``reports`` is True if
-    the monkey is read-only. ``gaps`` are the namespaces, regions or servers that could not be read.
+    - ``want``: the maximum number of faults that the run could inject.
+    - ``error``: the reason why the run ended early, if it did.
+    - ``reports``: True if the monkey is read-only, and only reports findings.
+    - ``gaps``: the namespaces, regions or servers that could not be read.
     """
 
     run: Run

@@ -125,7 +125,7 @@ class WorkloadHistory(Struct):
     - ``pods``: each pod's history, by uid.
     - ``ready``: the number of ready pods over time, as ``(time, count)`` pairs; empty until the pods are first listed.
     - ``gaps``: maps each read error to the time when it last occurred.
-    - ``restarted``: the pods that have restarted, by uid. ``restarts`` grows with each restart.
+    - ``restarted``: the pods that have restarted, by uid. ``restarts``: a counter used to detect new restarts.
     """
 
     clock: Clock
@@ -174,10 +174,10 @@ class WorkloadHistory(Struct):
         return min(counts, default=None)
 
     def was_replaced_unseen(self, since: datetime) -> bool:
-        """Return True if a pod seems to have been replaced before the watch began.
+        """Return True if a pod seems to have been replaced after ``since``, but before the watch began.
 
-        This is inferred from the first listing of the pods. Ignoring terminating pods, all were already ready, and at
-        least one had been created at or after ``since``.
+        This is assumed if, when the pods were first listed, they were all ready and at least one had been created at or
+        after ``since``. Terminating pods are ignored.
         """
         listed = [pod for pod in self.pods.values() if pod.seen <= self.ready[0][0] and not pod.first.is_leaving]
         return all(pod.first.is_ready for pod in listed) and any(pod.created >= since for pod in listed)

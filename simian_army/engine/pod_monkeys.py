@@ -18,9 +18,9 @@ POD_LABELS = "spec.template.metadata.labels"
 DEFAULT_USE, DEFAULT_FAULT = "chaos", "pod-evict"
 BUDGET = "budget"
 MANY = 1000
-"""The assumed number of pods in a namespace, since this module does not list them.
+"""The number of pods that budget checks assume a namespace has, because this module never lists the real pods.
 
-The number is large enough that a budget of 1% allows at least one pod.
+It is large enough that a budget of 1% allows a fault in at least one pod.
 """
 
 
@@ -38,7 +38,7 @@ class PodMonkey(Value):
 
 
 def find_pod_monkeys(context: CheckContext) -> Sequence[PodMonkey]:
-    """Return the monkeys that inject faults into pods, excluding those in a dry run."""
+    """Return the configured monkeys that inject faults into pods. Monkeys in dry-run mode are left out."""
     return [
         PodMonkey(entry, matcher_of(selector), early_guards(context, entry))
         for entry in context.monkeys.values()
@@ -71,13 +71,19 @@ def is_opted_in(context: CheckContext, pod: Target) -> bool:
 
 
 def is_large_enough(context: CheckContext, pod: Target) -> bool:
-    """Return True if ``safety.budget`` can ever allow a fault in a group of this size, or if the size is unknown."""
+    """Return whether the pod's workload has enough replicas for ``safety.budget`` to allow at least one fault.
+
+    Return True if the replica count is unknown.
+    """
     scene = Scene(context.clock.now(), context.fleet, DEFAULT_USE, "", Fault(DEFAULT_FAULT, pod))
     return budget_denial(context, scene) is None
 
 
 def budget_denial(context: CheckContext, scene: Scene) -> Verdict | None:
-    """Return the budget guard's denial if the pod's group is too small for even a single fault; otherwise None."""
+    """Check whether the target pod's workload has enough replicas for the budget guard to allow a single fault.
+
+    Return the guard's denial if it has too few, and None otherwise.
+    """
     pod = scene.fault.target
     replicas = pod.facts.get("replicas")
     if not isinstance(replicas, int):

@@ -27,7 +27,10 @@ MAX_WAIT = timedelta(seconds=60)
 """How long to wait for an evicted pod to terminate before recording the fault's outcome."""
 
 MAX_EVENTS, MAX_NAMES = 100, 20
-"""Limits on one fault's pod report: ``MAX_EVENTS`` for pod events, and ``MAX_NAMES`` for callers and read errors."""
+"""Size limits for the report on what happened to pods during a fault.
+
+The report lists at most ``MAX_EVENTS`` pod events, ``MAX_NAMES`` client workloads and ``MAX_NAMES`` read errors.
+"""
 
 SAMPLE = 20
 """The number of pods to sample from each workload when looking for the Services that select it."""
@@ -68,7 +71,7 @@ class WatchedFault(Struct):
 
     @property
     def restarts(self) -> int:
-        """A number that grows with each restart of a watched pod."""
+        """A counter that increases whenever a watched pod restarts, used to detect new restarts."""
         return sum(history.restarts for history in list(self.histories.values()))
 
     def has_new_restarts(self) -> bool:
@@ -145,9 +148,9 @@ class PodWatch(Struct):
             watched.is_injected, watched.is_taken_over = True, watched.is_taken_over or is_new
 
     def due_reads(self, held: HeldFault | None = None) -> list[Callable[[], None]]:
-        """Return a function for each pod read that is due, for the given fault or for all faults.
+        """Return callbacks that fetch the pod data that is needed next, for ``held`` or by default for all faults.
 
-        This method never blocks. The caller must call every returned function.
+        This method never blocks. The caller must run every callback, because each one holds a lock until it has run.
         """
         faults = filter(None, [self._faults.get(held.key)] if held else list(self._faults.values()))
         steps = [(watched, self._next_read(watched)) for watched in faults]
@@ -156,9 +159,10 @@ class PodWatch(Struct):
         ]
 
     def start_check(self) -> bool:
-        """Return True if a pod has restarted since the last check; the caller must then call ``check``.
+        """Claim the next crash check, without blocking.
 
-        Never blocks.
+        Return True if a pod has restarted since the last check and no other check is running. The caller must then call
+        ``check``.
         """
         due = any(watched.has_new_restarts() for watched in list(self._faults.values()))
         return due and self._checking.acquire(blocking=False)
@@ -178,10 +182,10 @@ class PodWatch(Struct):
             self._checking.release()
 
     def must_wait(self, event: AuditEvent) -> bool:
-        """Return True if it is too early to record that a fault has passed.
+        """Return True if ``event`` reports a passing outcome that should not be recorded yet.
 
-        A passing outcome waits, for up to ``MAX_WAIT``, until the watched pods have been listed and any evicted pods
-        have terminated.
+        A pod crash could still turn the pass into a failure. The event is therefore delayed until the watched pods have
+        been listed and any evicted pods have terminated, but for no longer than ``MAX_WAIT``.
         """
         watched, now = self._faults.get((event.run, event.target)), self.context.clock.now()
         if watched is None or OutcomeData.of(event).outcome != CLEAN:
@@ -196,7 +200,10 @@ class PodWatch(Struct):
             return is_waiting and not any(crash.fails for crash in self._crashes(watched))
 
     def with_report(self, event: AuditEvent) -> AuditEvent:
-        """Add the pod report to a JUDGED event, and stop watching that fault's pods. Other events are unchanged."""
+        """Add a report of what happened to the watched pods to a fault's outcome event, and stop watching them.
+
+        Any event other than an outcome (JUDGED) is returned unchanged.
+        """
         watched, data = self._faults.get((event.run, event.target)), OutcomeData.of(event)
         if event.phase is not Phase.JUDGED:
             return event
@@ -281,9 +288,10 @@ class PodWatch(Struct):
         watched.callers = Callers(frozenset(groups), found.gaps)
 
     def _crashes(self, watched: WatchedFault) -> list[PodEvent]:
-        """Return an event for each pod that restarted since the injection.
+        """Return an event for each watched pod that has restarted since the fault was injected.
 
-        An event has an ``excuse`` if the restart is tolerated.
+        If a restart should not fail the run, for example because the fault was meant to cause it, the event's
+        ``excuse`` gives the reason.
         """
         events = list[PodEvent]()
         for group, history in watched.histories.items():
@@ -366,7 +374,10 @@ def _affected_groups(fault: Fault) -> frozenset[str]:
 
 
 def _stopped_by(fault: Fault, options: FaultOptions) -> frozenset[str]:
-    """Return the pods (by uid) and workloads whose containers a fault is meant to stop."""
+    """Return the UIDs of the pods whose containers the fault stops on purpose, so that their restarts are tolerated.
+
+    If the individual pods are not known, return the names of their workloads instead.
+    """
     unavailable = options.stopped_by(fault)
     if unavailable == NOBODY or options.only_removes_pods:
         return frozenset()

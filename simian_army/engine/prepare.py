@@ -1,4 +1,7 @@
-"""Step 5, prepare: read the state that a revert must restore, and find the groups that will have to recover."""
+"""Prepare a fault for injection: read the state to restore later, and find the workloads that will have to recover.
+
+This is step 5 of a monkey's run.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +47,11 @@ def prepare_fault(context: CheckContext, entry: ConfiguredMonkey, checked: Check
 
 
 def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Scene) -> Mapping[str, Health]:
-    """Return the groups in the blast radius that the fault disturbs, except those that were already unhealthy."""
+    """Return the current health of each group, other than the target's own, that must recover from the fault.
+
+    For a node drain, for example, these are the workloads with pods on the node. Groups that are already unhealthy are
+    left out.
+    """
     fault = scene.fault
     harmed = {
         other.group: other
@@ -63,12 +70,12 @@ def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Sc
 
 
 def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
-    """Return the images and revision of each workload that the fault tests: the target's own, and those in ``groups``.
+    """Return the images and revision of each workload under test: the target's workload, and those in ``groups``.
 
     The target is omitted if it only routes traffic to those groups, as a Service does.
 
-    For the target, the workload's revision number is used because it is easier to read than the pod's revision label.
-    During a rollout, the label is used instead.
+    The target's revision is normally its workload's revision number, which is easier to read than the pod's revision
+    label. The label is used during a rollout.
     """
     own, health = Subject.of(scene.fault.target), scene.health
     if health and health.revision and not health.moving:

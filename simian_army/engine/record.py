@@ -1,4 +1,7 @@
-"""Step 6, record: write a run's selection, denials and intents to the ledger."""
+"""Record in the ledger what a run selected, which faults were denied, and which are about to be injected.
+
+This is step 6 of a monkey's run.
+"""
 
 from __future__ import annotations
 
@@ -74,9 +77,10 @@ def record_intent(
 
 
 def mark_of(context: EngineContext, run: Run, fault: Fault, deadline: datetime, fleet: str = "") -> Mark:
-    """Return the signed mark that a fault leaves on its target, including its human-readable annotation.
+    """Build the fault's mark: the signed record that is stored on the target, in annotations or tags.
 
-    ``fleet`` is the fleet that injected the fault, by default this one.
+    The mark includes a human-readable description of the fault. ``fleet`` is the name of the fleet that injected the
+    fault, and defaults to the current fleet.
 
     Raises:
         Refused: the undo data is too large for a mark.
@@ -196,7 +200,10 @@ def _checks_data(checked: CheckedFault) -> CheckedData:
 
 
 def record_withdrawal(context: EngineContext, held: HeldFault, reason: str) -> None:
-    """Record that a fault was never injected despite its INTENDED event, so that it no longer counts as active."""
+    """Record that a fault was not injected after all.
+
+    The ledger already has an INTENDED event for the fault, so without this record it would still count as active.
+    """
     data = CheckedData(fault=held.fault.kind, reason=reason, verdicts=verdict_rows([denial(held.fault.kind, reason)]))
     context.ledger.append(context.event_factory.create(Phase.DENIED, held.run, held.fault.target, data))
 

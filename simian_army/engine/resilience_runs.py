@@ -85,7 +85,7 @@ class ResilienceRun(Struct):
 class ResilienceRuns(Struct):
     """Runs resilience tests in the background, with one thread for each test pod.
 
-    ``end`` is ``FaultHolder.end``. It is called when the tests finish, to have the test pod deleted.
+    When the tests finish, the ``end`` callback (``FaultHolder.end``) is called to end the fault and delete the pod.
     """
 
     context: EngineContext
@@ -100,7 +100,10 @@ class ResilienceRuns(Struct):
         start_thread(lambda: self._run(run))
 
     def results(self, updates: Sequence[FaultUpdate]) -> list[AuditEvent]:
-        """Return the final events of each test whose pod was deleted, or could not be deleted."""
+        """Return the ledger events with the final test results for the faults in ``updates``.
+
+        This is called once their test pods have been deleted, or the deletion has failed.
+        """
         runs = (self._runs.pop(open_fault.held.key, None) for open_fault, _, _ in updates)
         return [event for run in runs if run for event in run.final_events()]
 
@@ -114,7 +117,7 @@ class ResilienceRuns(Struct):
             run.history = tested.get(held.fault.target.group, run.history)
             run_tests(held.fault, held.mark, run)
         except Exception as error:  # whatever fails, the pod must be deleted
-            logging.getLogger(__name__).exception("the tests of %s failed unexpectedly", held.fault.target)
+            logging.getLogger(__name__).exception("the resilience tests for %s failed unexpectedly", held.fault.target)
             reason = Reason(Code.NOT_AS_PLANNED, f"the tests failed unexpectedly: {type(error).__name__}: {error}")
         if run.is_ending():  # the revert does not wait for this thread, which may have been creating the next pod
             with suppress(SimianError):

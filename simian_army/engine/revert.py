@@ -96,7 +96,9 @@ class OpenFault(Struct):
         if evidence.holds or evidence.ending or evidence.under_way:
             return
         if self.effect_seen and evidence.code == Code.LOST_MARK:
-            self.inconclusive = Reason(Code.MARK_REMOVED, "the fault ended because the target's fault mark was removed")
+            self.inconclusive = Reason(
+                Code.MARK_REMOVED, "the fault ended because its mark (annotation or tag) was removed from the target"
+            )
             self.end(self.inconclusive)
         elif self.effect_seen:
             seen = str(evidence.brief or evidence.detail)
@@ -108,10 +110,10 @@ class OpenFault(Struct):
                 self.end(Reason(Code.NO_EFFECT, f"the fault had no effect: {evidence.detail}"))
 
     def note_ending(self, evidence: Evidence) -> None:
-        """Set ``end_reason`` from the fault kind's own report (``evidence``) of how the fault ended.
+        """Set ``end_reason`` for a fault that reports in ``evidence`` that it has ended, as an FIS experiment does.
 
-        If the fault is already ending for an unplanned reason, such as a halt, that reason is kept unless the report
-        shows a steady-state failure.
+        If the fault was already being stopped early, for example by a halt, the existing reason is kept unless
+        ``evidence`` shows a steady-state failure.
         """
         is_harm = evidence.ending == BROKEN and self.end_reason.code is not Code.STEADY_STATE_BROKEN
         if not is_harm and self.end_reason and self.end_reason.code not in AS_PLANNED:
@@ -247,10 +249,10 @@ def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpd
 
 
 def _validated(evidence: Sequence[Evidence], count: int) -> list[Evidence]:
-    """Validate the evidence from a fault kind, which may be a third-party plug-in.
+    """Check that a revert returned one ``Evidence`` for each of ``count`` faults, since it may be third-party code.
 
     Raises:
-        TypeError: there is not exactly one piece of evidence per fault.
+        TypeError: the number or type of the results is wrong.
     """
     if len(evidence) != count or not all(isinstance(item, Evidence) for item in evidence):
         raise TypeError(f"expected {count} Evidence objects, got {evidence!r:.200}")

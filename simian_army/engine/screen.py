@@ -1,6 +1,6 @@
-"""Step 2, screen: drop the candidate targets that a guard denies.
+"""Filter out the targets that are not eligible for a fault, for example because they have not opted in.
 
-This step runs the guards that need no information other than the target.
+This is step 2 of a monkey's run. It uses only the guards that can decide from the target alone.
 """
 
 from __future__ import annotations
@@ -87,9 +87,9 @@ def _screener(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Targe
 def _once_for_each_group(
     context: CheckContext, found: Sequence[Target], screen: Callable[[Target], Verdict | None]
 ) -> Callable[[Target], Verdict | None]:
-    """Wrap ``screen`` to share one verdict among the members of a group that have the same labels.
+    """Wrap ``screen`` in a cache, so that it runs only once for pods or instances with the same group and labels.
 
-    Members for which a guard's verdict may differ are screened individually.
+    A target bypasses the cache if a guard reports that it might get a different verdict from the rest of its group.
     """
     now = context.clock.now()
     tests = [options.differs for options in context.guards.options if options.early and options.differs]
@@ -117,12 +117,15 @@ def _is_refused_by_owner(denial: Verdict, target: Target) -> bool:
 
 
 def affects(options: FaultOptions, target: Target) -> bool:
-    """Return True if a fault kind with these options applies to the target's platform and kind."""
+    """Return whether the fault that ``options`` describes supports this type of target, such as a Kubernetes pod."""
     return options.platform == target.platform and target.kind in options.target_kinds
 
 
 def inapplicable(options: FaultOptions, fault: Fault) -> Verdict | None:
-    """Return a denial if the target's own data shows that the fault does not apply to it; otherwise None."""
+    """Return a denial if the fault cannot be used on its target, or None if it can.
+
+    For example, ``node-cordon`` cannot be used on a pod, or on a node that is already cordoned.
+    """
     if not affects(options, fault.target):
         return _denial(f"the fault does not apply to {plural(fault.target.kind)}")
     reason = options.unsuitable_because(fault) if options.unsuitable_because else ""

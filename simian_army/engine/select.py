@@ -1,7 +1,7 @@
-"""Step 3, select: choose faults and targets at random. The same seed and candidates give the same choice.
+"""Choose faults and targets at random. The same seed and candidates always give the same choice.
 
-A monkey normally selects from all eligible targets together. If it has a pace, such as one fault per group every five
-days, it selects from each group separately.
+This is step 3 of a monkey's run. A monkey normally selects from one pool of all eligible targets. If it has a pace,
+such as one fault per group every five days, it selects from each group separately.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class SelectionGroup(NamedTuple):
 
 
 class Selection(Value):
-    """One run's selection: at most ``want`` faults from all ``groups`` together.
+    """The faults proposed for one run, divided into ``groups``. At most ``want`` of them are injected in total.
 
     - ``candidates``: the targets that were found, and those among them that are currently eligible.
     - ``due``: the groups that have priority because they have gone too long without a fault.
@@ -128,7 +128,10 @@ def select_by_rules(entry: ConfiguredMonkey, run: Run, candidates: Candidates, r
 
 
 def pace_of(entry: ConfiguredMonkey, members: Sequence[Target]) -> Pace | str | None:
-    """Return how often a group gets a fault, a reason why it never does, or None if no frequency is configured."""
+    """Return how often the monkey should inject a fault into the group that consists of the targets in ``members``.
+
+    If the group should never get a fault, return the reason as a string. If no frequency is configured, return None.
+    """
     if entry.pace is not None:
         return entry.pace
     return entry.group_pace(members)
@@ -196,7 +199,10 @@ def _select_among_all(entry: ConfiguredMonkey, run: Run, candidates: Candidates,
 
 
 def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, rules: RunRules) -> Selection:
-    """Select from each group whose turn it is, in random order. The other groups are skipped in this run."""
+    """Select faults separately for each group that is due for one in this run, and skip the other groups.
+
+    The selected groups are put in random order.
+    """
     due, exposure, pacing = rules
     turn, rng = pacing.turn(run), random_of(run, "how many")
     spared, rates, selected = Counter(candidates.spared), dict[str, float](), dict[str, list[Target]]()

@@ -1,4 +1,4 @@
-"""The ``asg-suspend`` fault: suspend processes of an Auto Scaling group, and resume them."""
+"""The ``asg-suspend`` fault: temporarily suspend an Auto Scaling group's scaling processes, such as ``Launch``."""
 
 from __future__ import annotations
 
@@ -116,7 +116,7 @@ class AsgSuspend(Value):
             self.port.unmark(fault.target, mark)
             steps.append("mark removed")
             return None
-        unchanged = "nothing to undo: the group has no suspended processes or fault mark from this run"
+        unchanged = "nothing to undo: this run has left no suspended processes or tags on the group"
         detail = f"{', '.join(steps)} (verified)" if steps else unchanged
         return Evidence(holds=True, detail=detail, facts={"suspended": suspended})
 

@@ -1,4 +1,4 @@
-"""Shared code for AWS faults: a base class for one-time faults, precondition checks, and marking of targets."""
+"""Shared code for AWS faults: a base class for one-time faults, and helpers that check and tag their targets."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def last_check(unchanged: str) -> Iterator[None]:
     have been applied.
 
     Raises:
-        Refused: a read failed; ``unchanged`` describes the action that was not taken.
+        Refused: a read failed. The message ends with ``unchanged``, a phrase such as "no task was stopped".
     """
     try:
         yield
@@ -95,7 +95,7 @@ def last_check(unchanged: str) -> Iterator[None]:
 
 
 def under_mark(port: AwsPort, fault: Fault, mark: Mark, change: Callable[[], None]) -> None:
-    """Mark the target, then change it; if AWS refuses the change, remove the mark.
+    """Tag the target with the fault's mark, and then call ``change``. If AWS rejects the change, remove the tags.
 
     Raises:
         Refused, Gone, Forbidden: nothing was changed, and no mark is left.

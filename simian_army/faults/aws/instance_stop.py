@@ -54,7 +54,7 @@ _MOST_SECONDS = 20.0
 """The time limit for one attempt at a batch revert, in seconds. The engine retries any unfinished reverts."""
 
 _AT_ONCE = 8
-"""The number of marks that are removed concurrently."""
+"""The number of instances whose fault tags are removed concurrently during a batch revert."""
 
 Start: TypeAlias = Callable[[Target], None]
 """A callback that starts one instance. It does nothing if a batch request has already started the instance."""
@@ -103,7 +103,7 @@ class InstanceStop(Value):
     }
     undo: ClassVar[Mapping[str, str]] = {
         "state": "the instance's previous state, which is always `running`",
-        "schedule": "true if the fault creates a one-time schedule, which the revert deletes; otherwise omitted",
+        "schedule": "true if the fault creates a restart schedule, which the revert deletes; otherwise omitted",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -206,9 +206,10 @@ class InstanceStop(Value):
             list(pool.map(step, reverts))
 
     def _start_all(self, reverts: Sequence[_Revert], instances: Mapping[str, Json]) -> Start:
-        """Start all instances with one request, and return a fallback function for starting a single instance.
+        """Try to start all the instances with a single request.
 
-        Each revert calls the fallback, which does nothing unless AWS rejected the batch request.
+        Return a function that the caller must then call for each instance. If the batch request failed, that function
+        starts the instance individually; otherwise it does nothing.
         """
         found = [(revert, instances.get(revert.fault.target.id)) for revert in reverts]
         to_start = [revert.fault.target for revert, obj in found if obj and self._must_start(revert, obj)]
@@ -246,7 +247,10 @@ class InstanceStop(Value):
         return step(revert, obj, start)
 
     def _risk(self, fault: Fault, obj: Json, risk: str) -> str:
-        """Describe how a risk affects this instance, or return an empty string if it does not apply."""
+        """Explain why ``risk``, such as ``public-address``, applies to stopping this instance.
+
+        Return an empty string if the risk does not apply.
+        """
         if risk == _INSTANCE_STORE:
             instance_type = str(obj.get("InstanceType"))
             erased = self.port.has_instance_store(fault.target, instance_type)
@@ -274,8 +278,8 @@ class InstanceStop(Value):
     def _must_start(self, revert: _Revert, obj: Json) -> bool:
         """Return whether the revert's next step is to start the instance.
 
-        This can be True even if a marked instance is reported as running, because EC2 is eventually consistent and may
-        not show the stop yet.
+        An instance that has the fault's tags may need to be started even if EC2 reports it as running. The API is
+        eventually consistent, so it may not show the stop yet.
         """
         if _STARTED in revert.steps or _state(obj) not in _SETTLED_STATES:
             return False
@@ -322,7 +326,7 @@ class InstanceStop(Value):
             return None
         self._started.discard(revert.mark.mac)
         done = ", ".join(step for step in steps if step != _NO_SCHEDULE)
-        unchanged = "nothing to undo: the instance is running and has no fault mark from this run"
+        unchanged = "nothing to undo: the instance is running and has no tags from this run"
         detail = f"{done} (verified)" if done else unchanged
         return Evidence(holds=True, detail=detail, facts={"state": "running"})
 

@@ -23,7 +23,7 @@ from simian_army.faults.kubernetes.common.key_change import (
 from simian_army.faults.kubernetes.common.objects import read_unmarked, value_at
 
 ROOT_CA = "kube-root-ca.crt"
-"""The ConfigMap that Kubernetes maintains in every namespace and restores immediately."""
+"""The CA bundle ConfigMap that Kubernetes creates in every namespace. Kubernetes immediately undoes changes to it."""
 
 
 class ConfigFault(KeyFault):

@@ -21,7 +21,10 @@ SIGTERM_COMMAND = ("/bin/sh", "-c", "kill -TERM 1")
 
 _TIME_LIMIT = 10.0  # seconds for the command
 _SENT_EXIT_CODES = frozenset({0, 137, 143, None})
-"""Exit codes that mean the signal was sent. The shell may be killed with the container, or report no code."""
+"""The exit codes of the kill command that count as success.
+
+The shell that runs the command may die along with the container, in which case it reports 137, 143 or no code at all.
+"""
 
 
 class ContainerKill(MomentaryFault):
@@ -47,7 +50,7 @@ class ContainerKill(MomentaryFault):
     permissions = EXEC_PERMISSIONS
 
     def unsuitable_because(self, fault: Fault) -> str:
-        """Return the reason that exec is not allowed, or an empty string if it is."""
+        """Return an error message if running commands in containers (exec) is disabled, or else an empty string."""
         del fault
         return exec_refusal(self.port)
 
@@ -60,7 +63,7 @@ class ContainerKill(MomentaryFault):
         container = find_container(self.port, fault)
         if container.pod_spec.get("shareProcessNamespace") or container.pod_spec.get("hostPID"):
             raise Refused(
-                f"{fault.target}: cannot signal {container.name} as PID 1, because the process namespace is shared"
+                f"{fault.target}: cannot signal {container.name}: it shares a process namespace, so it is not PID 1"
             )
         expect_restarted(fault, container.pod_spec, container.spec)
         grace = container.pod_spec.get("terminationGracePeriodSeconds")

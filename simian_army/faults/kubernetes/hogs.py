@@ -22,7 +22,7 @@ SPARE_SECONDS = 5
 """Kubernetes stops the hog pod this many seconds after the fault's planned end, even if the agent is down."""
 
 SHELL_MEMORY = 32
-"""The memory that is added to the pod's limit for its shell, in MiB."""
+"""Extra memory, in MiB, that is added to the hog pod's limit to leave room for the shell that runs its script."""
 
 
 class Hog(Value):
@@ -67,7 +67,7 @@ class HogFault(KubernetesFault):
         raise NotImplementedError
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod on the target's node, because they share the exhausted resource."""
+        """Every pod on the target's node, because they all share the node's CPU and memory."""
         node = fault.target.facts.get("node")
         return pods_on_nodes([str(node)]) if node else None
 
@@ -82,7 +82,7 @@ class HogFault(KubernetesFault):
         pod.create({**self._manifest(fault), "metadata": pod.metadata(mark)})
 
     def observe(self, fault: Fault) -> Evidence:
-        """Check whether the hog pod is ready, which means that it is running and has exhausted the resource."""
+        """Check whether the hog pod is ready, which means that it is consuming the requested CPU or memory."""
         pod = CreatedObject(self.port, "pod", fault).read()
         if pod is None:
             return Evidence(holds=False, detail="the fault's hog pod does not exist")

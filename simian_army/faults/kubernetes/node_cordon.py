@@ -78,5 +78,5 @@ class NodeCordon(KubernetesFault):
     def _read_uncordoned(self, fault: Fault) -> dict[str, Any]:
         node = read_target(self.port, fault)
         if is_cordoned(node):
-            raise Refused(f"{fault.target} is already cordoned, so the revert would remove the existing cordon")
+            raise Refused(f"{fault.target} is already cordoned, so the revert would wrongly uncordon it")
         return node

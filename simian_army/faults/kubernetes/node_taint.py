@@ -68,10 +68,9 @@ class NodeTaint(KubernetesFault):
     cluster_permissions = allow("list", "pods")
 
     def unavailable_for(self, fault: Fault) -> str:
-        """Return which pods the guards should count as unavailable during the fault.
+        """Return what counts as unavailable: every pod on the node with `NoExecute`, and none with other effects.
 
-        With `NoExecute`, that is every pod in the blast radius, even those that tolerate the taint. With any other
-        effect, no pod counts.
+        With `NoExecute`, the guards count even the pods that tolerate the taint.
         """
         return (
             NOBODY if fault.params.get("effect", "NoSchedule") in ("NoSchedule", "PreferNoSchedule") else BLAST_RADIUS
@@ -164,7 +163,7 @@ _TOLERATIONS = "spec.tolerations"
 
 
 def _pods_with_tolerations(node: str) -> Selector:
-    """Select every pod on a node, with its tolerations."""
+    """Return a selector that matches every pod on the node, and also fetches each pod's tolerations."""
     return replace(pods_on_nodes([node]), facts=(_TOLERATIONS,))
 
 

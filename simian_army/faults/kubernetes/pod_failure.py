@@ -132,7 +132,10 @@ def _new_images(undo: Json) -> dict[str, Any]:
 
 
 def _image_paths(pod: Json, images: Json) -> dict[str, str]:
-    """Return the JSON pointer to the image of each container that currently has the image given in ``images``."""
+    """Map container names to the JSON pointers of their ``image`` fields.
+
+    ``images`` maps container names to expected images. A container is included only if it has its expected image.
+    """
     return {
         str(container["name"]): f"/spec/containers/{index}/image"
         for index, container in enumerate(_containers(pod))

@@ -13,7 +13,10 @@ from simian_army.faults.kubernetes.common.objects import read_target, set_value,
 from simian_army.faults.kubernetes.common.pods import pods_of_workload
 
 RESTARTED = "simian-army/restarted"
-"""The pod template annotation that triggers the restart. Its value is the run ID and generation: RUN@GENERATION."""
+"""The pod template annotation that triggers the restart.
+
+Its value is ``RUN@GENERATION``: the run ID, followed by the workload's ``metadata.generation``.
+"""
 
 _ANNOTATION = ("spec", "template", "metadata", "annotations", RESTARTED)
 
@@ -51,7 +54,7 @@ class RolloutRestart(MomentaryFault):
         return True
 
     def most_unavailable(self, fault: Fault) -> int:
-        """As many pods as its rollout strategy replaces at once (`maxUnavailable`; all with `Recreate`)."""
+        """As many pods as a rollout replaces at a time: `maxUnavailable`, or all pods with the `Recreate` strategy."""
         at_once = fault.target.facts.get("at_once")
         if not isinstance(at_once, int):
             raise PlatformError(f"{fault.target} does not specify how many pods a rollout replaces at a time")

@@ -20,7 +20,7 @@ The fault is refused if one of them applies, unless the user lists it in the ``a
 """
 
 UNTOUCHED = "untouched"
-"""A key in ``Evidence.facts``. Its value is True if the target has not changed since ``prepare``."""
+"""The key in ``Evidence.facts`` that is True if the database or cache has not changed since the fault was prepared."""
 
 GONE = Evidence(holds=False, detail="the database or cache no longer exists")
 
@@ -71,9 +71,9 @@ class Failover(ABC):
 
     @staticmethod
     def not_yet(detail: str, *, is_untouched: bool) -> Evidence:
-        """Return an ``Evidence`` that reports that the failover has not happened yet: the primary is still the same.
+        """Build the result for a failover that is still pending, meaning that the primary has not changed yet.
 
-        ``is_untouched`` is True if the database or cache has not changed at all since ``prepare``.
+        ``is_untouched`` is True if nothing else about the database or cache has changed since ``prepare`` either.
         """
         return Evidence(holds=False, detail=detail, facts={UNTOUCHED: is_untouched}, under_way=True)
 
@@ -98,7 +98,10 @@ class Failover(ABC):
                 raise self.refusal(f"{name} is {state}; wait until it is available")
 
     def events(self, service: str, start: datetime, **source: Any) -> list[Event]:
-        """Return the events after ``start``, oldest first."""
+        """Fetch the RDS or ElastiCache events that occurred after ``start``, oldest first.
+
+        ``source`` holds the filters to pass to ``DescribeEvents``.
+        """
         found = self.port.region(self.target).each(service, "DescribeEvents", "Events", StartTime=start, **source)
         try:
             events = [Event(datetime.fromisoformat(e["Date"]), e["SourceIdentifier"], e["Message"]) for e in found]

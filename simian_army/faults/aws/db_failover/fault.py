@@ -17,9 +17,10 @@ from simian_army.faults.aws.db_failover.failover import RISKS, UNTOUCHED, Failov
 DATABASE, CACHE = "database", "cache"
 
 TAKES = {DATABASE: 600.0, CACHE: 1800.0}
-"""The time limit for a failover, in seconds.
+"""The time limit for a failover, in seconds, by kind of target.
 
-RDS typically takes up to 2 minutes, and reports the new zone a few minutes later. ElastiCache provisions a new node.
+RDS typically takes up to 2 minutes, and reports the new zone a few minutes later. ElastiCache needs longer, because it
+provisions a new node.
 """
 
 _LOSES_WRITES = "cache replication is asynchronous, so the last writes before the failover may be lost"

@@ -29,9 +29,10 @@ PERMISSIONS = (
 )
 
 REST = timedelta(minutes=10)
-"""The minimum time between failovers of an instance.
+"""The minimum time between two failovers of the same RDS instance.
 
-AWS abandons a failover that follows another "recently", and keeps reporting the old zone for a few minutes.
+AWS abandons a failover that is requested too soon after the previous one. It also keeps reporting the old zone for a
+few minutes after a failover.
 """
 
 _RECENT = timedelta(hours=1)
@@ -59,9 +60,10 @@ class _RdsFailover(Failover):
         return self.events("rds", start, SourceType=source_type, SourceIdentifier=self.target.name)
 
     def _unchanged(self, events: Sequence[Event], writer: str, state: str, *, is_at_rest: bool) -> Evidence:
-        """Report that the database still has the same writer: AWS has abandoned the failover or not finished it yet.
+        """Build the result for a failover that AWS has abandoned or not finished yet, so the writer is unchanged.
 
-        ``writer`` and ``state`` describe the current writer and the database's status, for use in the message.
+        ``writer`` and ``state`` are phrases for the message, which describe the current writer and the database's
+        status. ``is_at_rest`` is True if the database is available.
         """
         if given_up := last(events, *_GIVEN_UP):
             return Evidence(holds=False, detail=f"{writer}, and AWS reports: {given_up.message.rstrip('.')}")

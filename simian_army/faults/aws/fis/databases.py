@@ -1,4 +1,4 @@
-"""Apply the checks of ``db-failover`` to the databases and caches that an experiment targets.
+"""Check the databases and caches that an FIS experiment targets, in the same way as the ``db-failover`` fault does.
 
 FIS reports an RDS action as complete as soon as RDS accepts the request, but the failover starts later, or may never
 start. This module therefore records the writer before the experiment starts, and checks afterwards that the writer has
@@ -73,7 +73,7 @@ def _plan(port: AwsPort, target: Target, now: datetime) -> Json:
     plan = failover.plan(obj, now)
     if plan.risks:
         risks = "; ".join(plan.risks.values())
-        advice = "to accept this risk, use the db-failover fault with its `accept` parameter instead of fis"
+        advice = "to accept this risk, use the db-failover fault instead, and set its `accept` parameter"
         raise failover.refusal(f"{risks}; {advice}")
     return plan.before
 
@@ -83,5 +83,8 @@ def _failover(port: AwsPort, target: Target) -> Failover:
 
 
 def _key(arn: str) -> str:
-    """Shorten a database's ARN to its type and name, such as ``cluster:orders``, to save space in the mark."""
+    """Shorten a database's ARN to its type and name, such as ``cluster:orders``.
+
+    The result is stored in AWS tags as part of the fault's undo data, where space is limited.
+    """
     return arn.split(":", 5)[-1]

@@ -125,8 +125,8 @@ class Fis(Value):
     def irreversible_because(self, fault: Fault) -> str:
         """Describe the experiment's permanent effects, or return an empty string if it has none.
 
-        The result is also empty if the template has only been listed so far, because FIS list responses omit the
-        actions. The check is repeated once the full template has been read.
+        The result is also empty if only the template's summary has been read, because the summary omits the actions.
+        This method is called again once the full template has been read.
         """
         if fis.DEFINITION not in fault.target.facts:
             return ""
@@ -155,7 +155,7 @@ class Fis(Value):
         yield from filter(None, [self.irreversible_because(fault)])
         yield from refusals.of_skipped_actions(template, fault.others)
         if any(other.kind == "network-interface" and other.facts.get(fis.IS_DATABASE) for other in fault.others):
-            yield "a target subnet contains a database or cache, which is not checked for a standby or for recovery"
+            yield "a target subnet contains a database or cache; whether it has a standby or recovers is not checked"
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
             yield "the injected API errors affect everything that uses the role, but only the role's opt-in is checked"
@@ -196,7 +196,7 @@ class Fis(Value):
         obj = self.port.get(fault.target)
         mark = _mark_among(obj["Tags"], fault) if obj else None
         if mark is None:
-            detail = "the template has no fault mark" if obj else "the template was deleted"
+            detail = "the template does not have the fault's tags" if obj else "the template was deleted"
             return Evidence(holds=False, detail=detail, code=Code.LOST_MARK if obj else Code.OTHER)
         experiment, start = self._find(fault, mark), self._start(fault, mark)
         if experiment is None:
@@ -237,9 +237,10 @@ class Fis(Value):
         return list(unconfirmed_failovers(self.port, fault.target, before, arns))
 
     def _wrong_choice(self, fault: Fault, start: _Start, experiment: Experiment) -> str:
-        """Describe how the experiment's template or resources differ from those that were checked; empty if they match.
+        """Verify that the experiment uses the template and resources that passed the safety checks.
 
-        If they match, the selected resources are stored in ``start``.
+        Return a description of any mismatch, or an empty string if there is none. Once verified, the resources that FIS
+        selected are stored in ``start``.
         """
         if start.chosen is not None:
             return ""
@@ -295,7 +296,7 @@ class Fis(Value):
             return Evidence(holds=False, detail=f"{experiment}; waiting for it to end", under_way=True)
         self.port.unmark(fault.target, mark)
         if (obj := self.port.get(fault.target)) and self.port.has_mark(obj, mark):
-            return Evidence(holds=False, detail="the template still has the fault mark", under_way=True)
+            return Evidence(holds=False, detail="the template still has the fault's tags", under_way=True)
         self._starts.pop(_token(fault, mark), None)
         if experiment is None:
             return Evidence(holds=True, detail="FIS has no experiment for this run")
@@ -363,7 +364,7 @@ def _undo(fault: Fault, key: str) -> str:
 
 
 def _mark_among(tags: Mapping[str, str], fault: Fault) -> Mark | None:
-    """Find this fault's mark among the template's tags. The mark identifies the run."""
+    """Decode this fault's mark, which holds its run ID, from the experiment template's tags. Return None if absent."""
     found = (marks.read_mark(tags, fleet) for fleet in sorted(marks.fleets(tags)))
     return next((mark for mark in found if mark and (mark.kind, mark.undo) == (fault.kind, fault.undo)), None)
 
@@ -397,6 +398,6 @@ def _refuse(*reasons: str) -> None:
 
 
 def _members(region: AwsRegion, groups: Iterable[str]) -> list[Json]:
-    """Return the members of these groups, as Auto Scaling reports them."""
+    """Return the instances in the named Auto Scaling groups, as listed by ``DescribeAutoScalingGroups``."""
     answers = (region.read("autoscaling", "DescribeAutoScalingGroups", AutoScalingGroupNames=[name]) for name in groups)
     return [member for answer in answers for group in answer["AutoScalingGroups"] for member in group["Instances"]]

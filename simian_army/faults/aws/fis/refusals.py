@@ -94,7 +94,7 @@ def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
         if dead := [other.name for other in candidates(others, name) if other.facts.get(fis.IS_TERMINATED)]:
             yield f"{about} matches terminated instances ({join_first(dead, 3)}): add the filter {_RUNNING_FILTER}"
         if target.resource_type == fis.DB and (members := [db.name for db in candidates(others, name) if db.levels]):
-            yield f"{about} matches cluster members ({join_first(members, 3)}): use aws:rds:failover-db-cluster instead"
+            yield f"{about} matches DB cluster instances ({join_first(members, 3)}): use aws:rds:failover-db-cluster"
         if not (target.resource_arns or target.most_chosen(len(found)) or (template.may_skip and others)):
             mode = one_line(target.selection_mode, 64)
             yield (
@@ -123,7 +123,10 @@ def _of_resource(other: Target) -> Iterator[str]:
 
 
 def of_account(template: Template, region: AwsRegion) -> Iterator[str]:
-    """Yield the reasons why FIS would not start the experiment now, or could not stop it."""
+    """Yield problems in the AWS account that would prevent FIS from starting or stopping the experiment.
+
+    The FIS safety lever must be disengaged, and each stop condition alarm must exist and be in the OK state.
+    """
     lever = region.read("fis", "GetSafetyLever", id="default").get("safetyLever", {}).get("state", {})
     if lever.get("status") != "disengaged":
         state = f"{lever.get('status', 'unknown')} ({one_line(lever.get('reason') or 'no reason given', 200)})"
@@ -149,7 +152,7 @@ def of_skipped_actions(template: Template, others: Sequence[Target]) -> Iterator
 
 
 def remains(template: Template, others: Sequence[Target]) -> Iterator[str]:
-    """Yield the effects that outlast the experiment."""
+    """Yield a description of each effect that would remain after the experiment ends, such as lost data."""
     for name, action in template.actions.items():
         if action.effect.remains:
             yield f"{action_name(name, action)} {action.effect.remains}"
@@ -159,7 +162,7 @@ def remains(template: Template, others: Sequence[Target]) -> Iterator[str]:
 
 
 def candidates(others: Sequence[Target], name: str | None = None) -> list[Target]:
-    """Return the resources in ``others`` that FIS could select.
+    """Filter the resources in the fault's blast radius (``others``) down to those that FIS could select as targets.
 
     If ``name`` is given, consider only that entry in the experiment template's ``targets``.
     """

@@ -1,4 +1,4 @@
-"""Find the zones of the healthy members of a load balancer, an Auto Scaling group or an EKS cluster."""
+"""Count a load balancer's healthy targets, an Auto Scaling group's instances or an EKS cluster's nodes by zone."""
 
 from __future__ import annotations
 
@@ -49,10 +49,12 @@ class Members(Value):
 
 
 def read_members(region: AwsRegion, target: Target, obj: Json) -> list[Members]:
-    """Return the target's members. A load balancer has one set of members for each non-empty target group.
+    """Count the resource's instances, nodes or load balancer targets in each zone.
+
+    For a load balancer, the result has one entry for each non-empty target group.
 
     Raises:
-        Refused: some members are missing or unhealthy, or a shift cannot work on this target.
+        Refused: some capacity is missing or unhealthy, or a zonal shift cannot work on this resource.
     """
     if target.kind == LoadBalancers.kind:
         found = list(_targets(region, target, obj))

@@ -30,7 +30,7 @@ CLUSTER_OPT_IN = f"simian-army/chaos.{FAULT}"
 
 _ZONE = r"[a-z]+(-[a-z]+)+-\d+[a-z]|[a-z]+\d+-az\d+"
 _EFFECTS = {
-    LoadBalancers.kind: "no new requests go to {zone}, which has {there} of the {total} healthy targets",
+    LoadBalancers.kind: "no new requests will go to {zone}, which has {there} of the {total} healthy targets",
     EksClusters.kind: (
         "{zone} has {there} of the {total} nodes; pods there stop receiving traffic even if they did not opt in, and "
         "no new pods start there. EKS may take several minutes to apply or undo the shift"
@@ -46,9 +46,9 @@ class ZoneShift(Value):
     """Shift a load balancer, Auto Scaling group or EKS cluster away from one zone.
 
     - Takes effect once ARC has applied the shift. `hold` must be at least a minute.
-    - Denied or ended if anyone else shifts a resource in the account and region.
-    - Zonal shift must be enabled, some members must be in other zones, and all members must be healthy. The health of
-      EKS nodes is not checked.
+    - Denied, or ended early, if anyone else shifts a resource in the same account and region.
+    - Zonal shift must be enabled, the resource must have capacity in other zones, and all its instances or targets must
+      be healthy. The health of EKS nodes is not checked.
     - On an EKS cluster, the pods' opt-in is not checked. See [who must opt in](../guides/aws.md#eks-clusters).
     """
 
@@ -203,7 +203,7 @@ class ZoneShift(Value):
     def _shifts_of(self, target: Target) -> list[Shift]:
         """Return the target's active zonal shifts, falling back to ``GetManagedResource`` if listing them fails.
 
-        The revert cannot rely on the list request, because a failure of that request may be what ended the fault.
+        A failed listing may be the very reason that the fault is being reverted, so the revert must not depend on it.
         """
         try:
             return [shift for shift in active_shifts(self.port.region(target)) if shift.resource == target.id]

@@ -50,7 +50,10 @@ def shift_of_others(region: AwsRegion, shifts: Sequence[Shift]) -> str:
 
 
 class ZoneChoice(Value):
-    """Chooses a zone to shift away from. The zone may contain at most ``max_percent`` of the ``members``."""
+    """Chooses the Availability Zone to shift traffic away from.
+
+    A zone qualifies only if it has at most ``max_percent`` of the instances, nodes or load balancer targets.
+    """
 
     target: Target
     zones: Sequence[Zone]

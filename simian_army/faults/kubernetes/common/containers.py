@@ -13,7 +13,10 @@ from simian_army.faults.kubernetes.common.base import allow
 from simian_army.faults.kubernetes.common.objects import items_at, read_pod
 
 EXEC_PERMISSIONS = (*allow("get", "pods"), *allow("get,create", "pods/exec"))
-"""The permissions for exec. The websocket opens with GET, and since 1.35 the API server also requires ``create``."""
+"""The RBAC permissions needed to run a command in a container.
+
+Opening the WebSocket needs ``get`` on ``pods/exec``. Since Kubernetes 1.35, it also needs ``create``.
+"""
 
 CONTAINER = Param(str, "name of the container; defaults to the pod's first container")
 
@@ -52,7 +55,7 @@ def container_status(pod: Json, name: str) -> dict[str, Any]:
 
 
 def exec_refusal(port: KubernetesExecPort) -> str:
-    """Return the reason that exec is not allowed, or an empty string if it is."""
+    """Return an error message if running commands in containers (exec) is disabled, or else an empty string."""
     try:
         port.check_exec_enabled()
     except Refused as refusal:

@@ -18,7 +18,7 @@ MANAGED = {"app.kubernetes.io/managed-by": "simian-army"}
 
 
 class CreatedObject(Value):
-    """An object of ``kind`` that a fault creates in its target's namespace. Its name is derived from the fault."""
+    """Manages a Kubernetes object, such as a pod or NetworkPolicy, that a fault creates in its target's namespace."""
 
     port: KubernetesCreatePort
     kind: str
@@ -26,7 +26,7 @@ class CreatedObject(Value):
 
     @property
     def name(self) -> str:
-        """The object's name, which is the same for every fault of this kind on this target."""
+        """The object's name. Injecting the same type of fault into the same target always gives the same name."""
         return created_object_name(self.fault)
 
     def undo(self) -> dict[str, Any]:
@@ -40,11 +40,11 @@ class CreatedObject(Value):
         """
         place = f"{self.fault.target.scope}/{self.name}"
         if self.read() is not None:
-            raise Refused(f"{self.kind} {place} already exists: another fault of this kind is using it")
+            raise Refused(f"{self.kind} {place} already exists: another {self.fault.kind} fault is using it")
         return undo_of_marked_objects(self.fault.target, f"{self.kind}/{place}")
 
     def try_create(self, manifest: Json) -> None:
-        """Create the object in a server-side dry run, to detect a rejection early. ``manifest`` has no metadata.
+        """Check with a server-side dry run that the object can be created. Pass ``manifest`` without metadata.
 
         Raises:
             Refused: the server would reject it, for example because of a quota or policy.
@@ -86,7 +86,7 @@ class CreatedObject(Value):
             if obj is None:
                 return Evidence(holds=True, detail=detail)
             if not (self.port.unmark(obj, mark) or self._is_ours(obj)):
-                detail = f"the {self.kind} has no fault mark from this run, so it was not deleted"
+                detail = f"the {self.kind} is not annotated as belonging to this run, so it was not deleted"
                 return Evidence(holds=True, detail=detail)
             if is_terminating(obj):
                 return Evidence(holds=False, detail=f"the {self.kind} is being deleted", under_way=True)
@@ -97,7 +97,10 @@ class CreatedObject(Value):
         return Evidence(holds=False, detail=f"the {self.kind} still exists after {TRIES} delete requests; try again")
 
     def _is_ours(self, obj: Json) -> bool:
-        """Return True if ``obj`` has no fault mark, but its owner reference to the target shows that we created it."""
+        """Return True if we created ``obj``, but the label and annotation that mark the fault have been removed.
+
+        Such an object is recognised by its owner reference, which points to the fault's target.
+        """
         owners = items_at(obj, ("metadata", "ownerReferences"))
         return not marks.is_marked(obj) and any(owner.get("uid") == self.fault.target.id for owner in owners)
 

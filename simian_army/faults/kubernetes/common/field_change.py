@@ -23,7 +23,7 @@ OWNERS = (
     "the field's original managers, which the revert restores; "
     "each entry lists the manager's name, operation, subresource and version"
 )
-"""The help text for the ``owners`` key, shared by all faults that store a field's managers in their undo data."""
+"""The help text for the ``owners`` key in a fault's undo data. Several faults share it."""
 
 
 class FieldChange(Value):
@@ -140,7 +140,7 @@ class FieldFault(KubernetesFault):
 
 
 class SettingFault(FieldFault):
-    """Base class of faults that change configuration that pods use, such as a ConfigMap key.
+    """Base class of faults that change an application's configuration, such as a ConfigMap key.
 
     Such a fault does not stop any pod directly, but the pods that use the configuration may fail later.
     """

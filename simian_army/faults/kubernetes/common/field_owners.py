@@ -78,7 +78,7 @@ def _replace_entries(
         except (Conflict, Gone):
             continue
         return ""
-    return f"{target} changed during all {TRIES} attempts to restore the field managers of {'.'.join(path)}; try again"
+    return f"{target}: restoring the field managers of {'.'.join(path)} hit a conflict {TRIES} times; try again"
 
 
 def _restored_entries(obj: Json, path: Path, owners: Sequence[Owner]) -> list[dict[str, Any]] | None:
@@ -99,9 +99,10 @@ def _restored_entries(obj: Json, path: Path, owners: Sequence[Owner]) -> list[di
 
 
 def _entries_as_before(obj: Json, path: Path, earlier: Json) -> list[dict[str, Any]] | None:
-    """Return ``managedFields`` with our fields below ``path`` transferred back to their owners in ``earlier``.
+    """Build a ``managedFields`` list that returns the fields we own under ``path`` to their previous managers.
 
-    Returns None if we own none of these fields, or if they had no earlier owner.
+    The previous managers are read from ``earlier``, an older copy of the object. Return None if we own none of these
+    fields, or if they had no previous manager.
     """
     owners = _owners_below(earlier, path)
     most = Counter(owner for found in owners.values() for owner in found).most_common(1)
@@ -121,7 +122,10 @@ def _entries_as_before(obj: Json, path: Path, earlier: Json) -> list[dict[str, A
 
 
 def _owners_below(obj: Json, path: Path, *, ours: bool = False) -> dict[tuple[str, ...], list[Owner]]:
-    """Return the owners of each field below ``path``: only our manager if ``ours`` is set, otherwise all the others."""
+    """Map each field under ``path`` to the field managers that own it.
+
+    By default, Simian Army's own field manager is left out. With ``ours=True``, it is the only one included.
+    """
     start, owners = tuple(f"f:{key}" for key in path), dict[tuple[str, ...], list[Owner]]()
     for entry in _entries(obj):
         for leaf in _leaves(entry.get("fieldsV1")) if _is_ours(entry) is ours else ():

@@ -60,7 +60,10 @@ PASSIVE = frozenset({"Namespace", "PodTemplate", "CronJob"})
 
 
 def find_deployer(traces: Iterable[str]) -> str:
-    """Return the name of the tool that has left one of these labels, annotations or field managers; empty if none."""
+    """Identify an object's GitOps tool, such as Argo CD, from its labels, annotations or field managers (``traces``).
+
+    Return the tool's name, or an empty string if none is recognised.
+    """
     found = list(traces)
     text = " ".join(found)
     tools = DEPLOYERS.items()

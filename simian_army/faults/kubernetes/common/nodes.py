@@ -22,7 +22,10 @@ def is_cordoned(node: Json) -> bool:
 
 
 def cordon_patch(port: KubernetesBatchPort, node: Json, mark: Mark) -> list[Json]:
-    """Return the JSON Patch operations that mark a node, cordon it, and protect it from autoscalers."""
+    """Return the JSON Patch operations that cordon a node.
+
+    The patch also adds the fault's mark, and the annotations that stop autoscalers from removing the node.
+    """
     return [*port.mark(node, mark), *keep_node(node, mark.undo), {"op": "add", "path": _PATH, "value": True}]
 
 
@@ -67,9 +70,10 @@ def uncordon_nodes(port: KubernetesBatchPort, marked: Sequence[tuple[Target, Mar
 
 
 def _read_nodes(port: KubernetesBatchPort, targets: Sequence[Target]) -> Mapping[str, dict[str, Any]]:
-    """Read the nodes in ``targets`` and all nodes that have the fault label, and return them keyed by UID.
+    """Read the nodes in ``targets`` in bulk, and return them keyed by UID.
 
-    If many of the targets have lost that label, every node in the cluster is returned.
+    The result may include other nodes, because it comes from listing all nodes with the active-fault label. If many of
+    the targets have lost that label, every node in the cluster is listed.
     """
     labelled = port.listed("node", marks.LABEL)
     others = [target for target in targets if target.id not in labelled]
@@ -99,7 +103,10 @@ def _patched(
     if isinstance(result, SimianError):
         return Evidence(holds=False, detail=str(result))
     if after is not None and port.unmark(after, mark):
-        return Evidence(holds=False, detail="the API server accepted the patch, but the node still has the fault mark")
+        return Evidence(
+            holds=False,
+            detail="the API server accepted the patch, but the node still has the fault's label or annotation",
+        )
     return Evidence(holds=True, detail=f"{undo.summary}; verified")
 
 
@@ -111,9 +118,10 @@ Without them, a node that has had no pods for ten minutes is considered unneeded
 
 
 _ADDED = "simian-army/keeps-node"
-"""The annotation that lists the autoscaler annotations added by the fault.
+"""The node annotation in which the fault records which scale-down protection annotations it added.
 
-It lets the revert remove them even if the fault mark is gone. Watchdogs from earlier releases also depend on it.
+The revert uses this list to remove them even if the fault's signed annotation (its mark) has been deleted. Watchdogs
+from earlier releases also depend on it.
 """
 
 UNDO_ANNOTATIONS = {"annotations": "the annotations that the fault adds so that autoscalers do not remove the node"}
@@ -121,7 +129,7 @@ UNDO_ANNOTATIONS = {"annotations": "the annotations that the fault adds so that 
 
 
 def annotations_to_add(node: Json) -> list[str]:
-    """Return the autoscaler annotations that a node does not have yet."""
+    """Return the annotations that still have to be added to the node to stop autoscalers from removing it."""
     return [name for name in _KEEP_NODE if name not in _annotations(node)]
 
 
@@ -139,9 +147,10 @@ def zone_annotations(nodes: Sequence[Json]) -> dict[str, Any]:
 
 
 def keep_node(node: Json, undo: Json) -> list[Json]:
-    """Return the JSON Patch operations that add the autoscaler annotations listed in ``undo``, if they are missing.
+    """Return the JSON Patch operations that annotate a node so that autoscalers do not remove it.
 
-    The mark must be added first, because it creates the annotations map if there is none.
+    Only annotations that are listed in ``undo`` and missing from the node are added. Put these operations after the
+    ones that add the fault's mark, which create ``metadata.annotations`` if it does not exist.
     """
     planned = _planned(node, undo) if "annotations" in undo else _KEEP_NODE
     added = [name for name in annotations_to_add(node) if name in planned]
@@ -150,10 +159,10 @@ def keep_node(node: Json, undo: Json) -> list[Json]:
 
 
 def release_node(node: Json, undo: Json) -> UndoPatch:
-    """Return the patch that removes the autoscaler annotations added by the fault.
+    """Return the patch that lets autoscalers remove the node again, by deleting the annotations that the fault added.
 
-    The patch's summary is empty unless annotations of unknown origin are left in place. It is then a note that the
-    caller should append to its own summary.
+    If it is unclear who added an annotation, it is left in place, and the patch's ``summary`` has a note for the caller
+    to append to its own message. Otherwise, ``summary`` is empty.
     """
     present = _annotations(node)
     enabled = [name for name in _KEEP_NODE if present.get(name) == "true"]
@@ -162,7 +171,7 @@ def release_node(node: Json, undo: Json) -> UndoPatch:
     else:
         names = [name for name in enabled if name in _planned(node, undo)]
     is_unknown = enabled and _ADDED not in present and "annotations" not in undo  # recorded by an earlier release
-    note = f" (left {', '.join(enabled)} in place; remove manually if added by the fault)" if is_unknown else ""
+    note = f" (left {', '.join(enabled)} in place; remove any that the fault added)" if is_unknown else ""
     return UndoPatch([{"op": "remove", "path": _path(name)} for name in names], note, certain=_ADDED in present)
 
 

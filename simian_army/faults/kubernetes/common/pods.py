@@ -81,7 +81,10 @@ USER = 65532
 """The non-root UID used by the Simian Army image and by the containers that faults create."""
 
 _RANGE = "openshift.io/sa.scc.uid-range"
-"""The namespace annotation with the UID range: ``1000650000/10000`` (start and size) or ``1000650000-1000659999``."""
+"""The annotation in which OpenShift stores the range of UIDs that a namespace's pods may run as.
+
+Its value is either a start and size (``1000650000/10000``) or a start and end (``1000650000-1000659999``).
+"""
 
 
 def pod_user(port: KubernetesCreatePort, namespace: str) -> int:

@@ -16,7 +16,7 @@ TRIES = 5
 """The maximum number of attempts to revert an object that other writers keep changing."""
 
 NOT_MARKED = (
-    "nothing to undo: the target has no fault mark from this run "
+    "nothing to undo: the target has no fault annotation from this run "
     "(already reverted, never injected, or overwritten by another user or controller)"
 )
 """The message of a revert that finds nothing to do, such as a retry after an interrupted revert."""
@@ -38,7 +38,10 @@ class UndoPatch(Value):
 
 
 MakeUndo: TypeAlias = Callable[[Json], UndoPatch]
-"""A function that returns the undo patch for an object's current state, with or without the fault mark."""
+"""A function that takes an object's current state, and returns the patch that undoes the fault.
+
+It must work even if the object has lost the label and annotation that mark the fault.
+"""
 
 
 def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo) -> Evidence:
@@ -86,15 +89,15 @@ def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) ->
 
 
 def unmarked_evidence(target: Target, obj: Json, undo: UndoPatch) -> Evidence:
-    """Check whether a fault has been undone on an object that no longer has the fault's mark.
+    """Check whether a fault has been undone on an object that has lost the fault's mark (its label and annotation).
 
-    The check fails if the change is still present. Either the mark alone was removed, or the fault was reverted and
-    another user then made the same change. An operator must decide which happened, and can put the mark's label back to
-    have the change reverted.
+    The check fails if the fault's change is still present, because that is ambiguous: a user may have removed only the
+    mark, or may have made the same change on purpose after the revert. An operator must decide, and can put the label
+    back to have the change reverted.
     """
     if not (undo.operations or undo.blocked) or marks.is_marked(obj):
         return Evidence(holds=True, detail=NOT_MARKED)
-    detail = f"another user or controller removed the fault mark from {target}, but the change is still present"
+    detail = f"another user or controller removed the fault's annotation from {target}, but the change remains"
     return Evidence(holds=False, detail=detail, code=Code.LOST_MARK)
 
 

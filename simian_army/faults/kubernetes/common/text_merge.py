@@ -98,7 +98,8 @@ def _locate(hunk: _Hunk, injected: Sequence[str], original: Sequence[str], text:
 def _is_still_deleted(hunk: _Hunk, before: str, after: str, current: str) -> bool:
     """Return whether all the lines that the fault deleted are still missing from ``current``.
 
-    If the original text was a single line, return False: whatever another writer has set since then replaces that line.
+    Always return False if the original text was a single line, because any value written since then is treated as a
+    replacement for that line.
     """
     deleted = _count("\n".join(hunk.original))
     return bool(deleted) and _count(before).total() > 1 and not deleted & (_count(current) - _count(after))

@@ -62,7 +62,7 @@ class ProxyFault(KubernetesFault):
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)
 
     def try_create(self, fault: Fault, keys: Iterable[str] = ()) -> dict[str, Any]:
-        """Create the fault's objects in a dry run, and return the undo data.
+        """Check with a dry run that the helper Service and the proxy pods can be created, and return the undo data.
 
         ``keys`` are the label keys to use in the proxy pods' selector.
 
@@ -101,7 +101,7 @@ class ProxyFault(KubernetesFault):
         del helper
 
     def affects_daemonset_pod(self, fault: Fault, other: Any) -> bool:
-        """Return True: DaemonSet pods send and receive the slow requests like any other pod."""
+        """Return True, because the added latency affects DaemonSet pods just like any other pod."""
         del fault, other
         return True
 

@@ -99,7 +99,7 @@ class DependencyLatency(ProxyFault):
         service = self.port.get(fault.target)
         if service is not None:
             ports = _ports(fault, service)
-            yield f"connections to ports other than {', '.join(map(str, ports))} will fail; list all ports in `ports`"
+            yield f"connections to ports other than {', '.join(map(str, ports))} will fail; add any others to `ports`"
             if find_greeting(str(value_at(service, _HOST)), ports, fault.params.get("probe")) is None:
                 yield f"latency will not be measured: {why_no_greeting(ports)}"
 
@@ -181,7 +181,7 @@ def _ports(fault: Fault, service: Json) -> list[int]:
             raise Refused(f"{fault.target}: port {port['port']} is {port['protocol']}, but proxy pods support only TCP")
     ports = _ports_param(fault) or [int(port["port"]) for port in listed]
     if not ports:
-        advice = "list the ports that clients use in spec.ports, or in the fault's `params`, such as `ports: [443]`"
+        advice = "add the host's ports to spec.ports, or to the fault's `params` (for example, `ports: [443]`)"
         raise Refused(f"{fault.target} does not list any ports; {advice}")
     if API_PORT in ports:
         raise Refused(f"{fault.target}: port {API_PORT} is reserved for toxiproxy in the proxy pods")

@@ -67,7 +67,7 @@ BALANCED: Mapping[str, object] = {
 
 _CLASSES = ("azure/application-gateway", "azure-application-gateway", "azure-alb-external")
 _CONTROLLERS = ("alb.networking.azure.io/alb-controller", "application-networking.k8s.aws/gateway-api-controller")
-"""The Azure and AWS VPC Lattice ingress classes and controllers, which always send traffic directly to pods."""
+"""Ingress classes and Gateway controllers whose load balancers always target pods directly (Azure, AWS VPC Lattice)."""
 
 _AWS = ("service.k8s.aws/", "eks.amazonaws.com/", "gateway.k8s.aws/", "alb.ingress.kubernetes.io/")
 """Prefixes of the classes, controllers and annotations that indicate an AWS load balancer of any target type."""
@@ -114,7 +114,7 @@ def find_endpoint_users(port: KubernetesServicePort, service: Json) -> EndpointU
 
 
 def readable(found: Found, resource: str) -> Sequence[dict[str, Any]]:
-    """Return the listed objects of a resource, or an empty sequence if the list request failed."""
+    """Return the objects of type ``resource`` in ``found``, or an empty sequence if they could not be listed."""
     objects = found[resource]
     return () if isinstance(objects, PlatformError) else objects
 

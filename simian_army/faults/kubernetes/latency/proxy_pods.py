@@ -37,7 +37,10 @@ from simian_army.faults.kubernetes.latency.proxy_manifests import (
 from simian_army.sidecar.messages import CONFIRMED, ENDING, ProxiedPort, SidecarSpec, SidecarStatus
 
 LABEL = "simian-army/proxies"
-"""The fallback label key for selecting proxy pods, used if no key of the target Service's selector can be reused."""
+"""The fallback label key for selecting proxy pods.
+
+Proxy pods normally reuse the label keys of the target Service's selector. This key is used if that is not possible.
+"""
 
 PERMISSIONS_TO_END = (*allow("list,patch", "pods"), *allow("get", "pods/log"))
 PERMISSIONS = (
@@ -73,9 +76,10 @@ _statuses = msgspec.json.Decoder(SidecarStatus)  # created here: msgspec crashes
 
 
 class Reports(Value):
-    """The status reported by the proxy pods.
+    """The combined status of a fault's proxy pods.
 
-    ``problem`` explains why a pod cannot be read. ``awaited`` is true while the final measurement is pending.
+    ``problem`` is the error message if a pod's status could not be read. ``awaited`` is True while we are waiting for
+    the final latency measurement.
     """
 
     ready: int = 0
@@ -99,7 +103,7 @@ def new_selector(fault: Fault, now: datetime, keys: Iterable[str] = ()) -> dict[
 
 
 class ProxyPods(Value):
-    """The proxy pods of one fault, in the namespace of its target."""
+    """Manages the toxiproxy pods through which a latency fault routes traffic. They run in the target's namespace."""
 
     port: KubernetesProxyPodPort
     fault: Fault
@@ -200,7 +204,7 @@ class ProxyPods(Value):
             pause = min(2 * pause, _LONGEST_PAUSE)
 
     def _problems(self, name: str, pods: Sequence[Json]) -> Iterator[str]:
-        """Yield the problems reported by the controller, the scheduler, the nodes and the sidecars."""
+        """Yield the reasons why the proxy pods are not ready, from the Deployment, the pods and their sidecars."""
         if len(pods) < COUNT:
             made: Json = {}
             with suppress(SimianError):  # without permission to read it, the other problems are still useful
@@ -274,7 +278,9 @@ _OTHER_PODS = frozenset({"BestEffort", "Terminating"})
 
 
 def expect_room(port: KubernetesNearPort, namespace: str, spec: Json, count: int) -> None:
-    """Check that quotas leave room for ``count`` pods with this spec, whose containers all set requests and limits.
+    """Check that the namespace's ResourceQuotas leave room for ``count`` more pods with this spec.
+
+    Every container in ``spec`` must set requests and limits.
 
     The API server counts pods only when they are created, so a dry run of the Deployment does not check quotas. Quotas
     for priority classes are ignored, because the pods' class is not known until they are created.

@@ -1,4 +1,4 @@
-"""Describe the proxy pods' configuration and measurements, and decide whether they show an effect."""
+"""Decide from the proxy pods' measurements whether a latency fault is working, and describe the result to the user."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _SAME_TIME = timedelta(seconds=30)
 
 
 def describe_effect(reports: Reports, now: datetime) -> Evidence:
-    """Return whether the proxy pods have the requested effect."""
+    """Check whether the proxy pods are slowing or disrupting traffic as requested, and describe the result."""
     if not reports.ready:
         return Evidence(holds=False, detail="none of the proxy pods is ready")
     ended = [status.why for status in reports.statuses if status.state not in ("starting", "slow")]
@@ -60,7 +60,7 @@ def describe_end(reports: Reports) -> str:
 
 
 def _describe_measured(reports: Reports) -> Evidence:
-    """Return whether the probe requests show the effect of the toxics."""
+    """Compare the probe's measurements from before and during the fault, and report whether the fault is working."""
     why = _why_unmeasured(reports)
     if why or reports.spec is None:
         return Evidence(holds=True, detail=_sentence(reports, f"not measured: {why}"))
@@ -171,10 +171,11 @@ _HIDDEN: Mapping[str, str] = {
 """The toxic types whose effect does not show in successful probe requests, each with an explanation for the user."""
 
 _SURE = 15
-"""How many probe requests a toxic should have affected before we conclude that it has no effect.
+"""The sample size needed to conclude that a toxic (a toxiproxy network effect) is not working.
 
-That number is the request count multiplied by the toxicity (the fraction of connections affected). At this threshold,
-the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in 1,000 for jitter.
+This counts only the probe requests that the toxic should affect, so a toxic that applies to half of all connections
+needs 30 requests. At this size, the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in 1,000
+for jitter.
 """
 
 

@@ -32,7 +32,7 @@ def expect_suitable(port: KubernetesServicePort, fault: Fault, service: Json) ->
     """Check that proxy pods can be put in front of the Service that the fault targets.
 
     Raises:
-        Refused: the Service is unsuitable. The message lists every reason, each with an alternative.
+        Refused: the Service is unsuitable. The message lists every reason, each with a suggested fix.
         Forbidden, PlatformError: an object required by the checks cannot be read.
     """
     expect_unmarked(str(fault.target), service)
@@ -85,7 +85,7 @@ BALANCER_GATES = (
 
 
 def _service_reasons(service: Json) -> Iterator[str]:
-    """Yield the reasons for refusal that come from the Service itself."""
+    """Yield reasons to refuse the fault that are evident from the Service's own manifest, such as a UDP port."""
     metadata = service["metadata"]
     if metadata["namespace"] == "kube-system" or (metadata["namespace"], metadata["name"]) == ("default", "kubernetes"):
         yield f"the cluster itself depends on this Service; {OTHER}"

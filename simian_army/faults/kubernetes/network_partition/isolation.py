@@ -31,7 +31,7 @@ class Isolation(Value):
 
     @classmethod
     def from_params(cls, fault: Fault) -> Isolation:
-        """Read the parameters of a fault.
+        """Build an ``Isolation`` from the fault's ``direction``, ``peers`` and ``cidrs`` parameters.
 
         Raises:
             Refused: a parameter is invalid.
@@ -40,8 +40,8 @@ class Isolation(Value):
         peers, cidrs = _peers(fault), _cidrs(fault)
         if peers and cidrs:
             raise Refused(
-                f"{fault.kind}: set `peers` or `cidrs`, not both, because a single policy would admit "
-                "any traffic that either setting allows"
+                f"{fault.kind}: set `peers` or `cidrs`, not both: NetworkPolicy rules are additive, "
+                "so each setting would allow traffic that the other blocks"
             )
         return cls(DIRECTIONS[direction], peers, cidrs)
 
@@ -73,7 +73,7 @@ class Isolation(Value):
 def _peers(fault: Fault) -> dict[str, str]:
     peers = fault.params.get("peers") or {}
     if not all(KEY.fullmatch(key) and VALUE.fullmatch(value) for key, value in peers.items()):
-        raise Refused(f"{fault.kind}: peers is {peers!r}; use pod labels, such as {{app: cart}}")
+        raise Refused(f"{fault.kind}: `peers` must be valid pod labels, such as {{app: cart}}, got {peers!r}")
     return dict(peers)
 
 
@@ -83,7 +83,7 @@ def _cidrs(fault: Fault) -> tuple[str, ...]:
         networks = [ipaddress.ip_network(cidr) for cidr in cidrs]
     except ValueError as error:
         advice = "use a list of networks, such as [10.1.0.0/16]"
-        raise Refused(f"{fault.kind}: cidrs is not valid ({error}); {advice}") from error
+        raise Refused(f"{fault.kind}: `cidrs` is not valid ({error}); {advice}") from error
     if any(network.prefixlen == 0 for network in networks):
         raise Refused(
             f"{fault.kind}: cidrs {cidrs!r} includes a /0 network; "

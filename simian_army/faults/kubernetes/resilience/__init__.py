@@ -1,1 +1,4 @@
-"""Resilience tests on a test pod. Start with ``fault.py``; ``session.py`` runs the tests."""
+"""Test how a workload starts, stops and handles failing dependencies, using an extra pod that gets no real traffic.
+
+``fault.py`` is the entry point, and ``session.py`` runs the tests.
+"""

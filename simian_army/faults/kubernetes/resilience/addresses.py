@@ -31,9 +31,10 @@ _OTHER_PROTOCOLS = ("grpc", "h2c", "http2", "kubernetes.io/h2c", "redis", "mysql
 class Endpoint(Value):
     """The container port, and optionally the HTTP path, to which a resilience test sends traffic.
 
-    Without a ``path``, the test only opens TCP connections. That is a weak test of an HTTP server, so ``lacks_path`` is
-    True if the port is known to serve HTTP but has no path. ``is_readiness_path`` is True if the pod's readiness probe
-    uses the same path.
+    - ``path``: if empty, the test only opens TCP connections.
+    - ``lacks_path``: True if the port is known to serve HTTP but ``path`` is empty, which makes the test less
+      conclusive.
+    - ``is_readiness_path``: True if the pod's readiness probe uses the same path.
     """
 
     port: int
@@ -46,7 +47,7 @@ class Endpoint(Value):
 
     @property
     def noun(self) -> str:
-        """The word for what the sidecar sends: requests or connections."""
+        """The word for the test traffic in messages: "requests" for HTTP, or "connections" for plain TCP."""
         return "requests" if self.path else "connections"
 
     @property
@@ -124,8 +125,8 @@ def find_dependencies(
 ) -> list[Dependency]:
     """Return the dependencies listed in ``params`` and in the workload's ``simian-army/dependencies`` annotation.
 
-    In a manual run (the ``attended`` parameter), also include any Service whose name appears in the pod template or its
-    ConfigMaps.
+    If the ``attended`` parameter is set, as it is for manual runs, also include any Service whose name appears in the
+    pod template or its ConfigMaps.
     """
     namespace = workload.namespace
     annotations = (at(each, "metadata.annotations") or {} for each in (workload.obj, workload.template))
@@ -198,7 +199,7 @@ class _Finder(Value):
             return self._external(aliases[0], aliases, str(host).rstrip("."), ports)
         address = str(at(service, "spec.clusterIP"))
         if address == "None" or not ports:
-            return Dependency(aliases[0], problem="a headless or UDP Service has no single TCP address to forward to")
+            return Dependency(aliases[0], problem="the Service is headless or has no TCP port, so it cannot be proxied")
         return Dependency(aliases[0], aliases, address, tuple(ports))
 
     def _external(self, name: str, aliases: tuple[str, ...], host: str, ports: Sequence[int]) -> Dependency:

@@ -50,7 +50,11 @@ def expect_no_mesh(pod: RunningPod) -> None:
 
 
 def expect_connection(pod: RunningPod, dependency: Dependency) -> None:
-    """Raise ``NotTested`` unless the running application uses the dependency through the sidecar."""
+    """Wait for the application to connect to the dependency through the test sidecar, which acts as a proxy.
+
+    Raises:
+        NotTested: the application does not connect in time, or the sidecar cannot reach the dependency.
+    """
     opened = pod.tick.opened  # may include an init container's connections
     if not pod.wait_until(lambda: pod.tick.open or pod.tick.opened > opened, CONNECT_LIMIT):
         raise NotTested(

@@ -22,13 +22,13 @@ WARM_UP_LIMIT, CLIENT_ERROR_LIMIT = 60.0, 15.0
 BASELINE = 3.0
 LONGEST_GRACE = 60
 LOG_DELAYS = (3.0, 6.0, 12.0, 24.0)
-"""How many seconds the sidecar's log may lag behind when the shutdown test starts.
+"""The delays, in seconds, that the shutdown test allows for the sidecar's log lines to reach us.
 
-The test begins with the smallest limit, and retries with the next one whenever the lag exceeds it.
+The test starts with the smallest value, and retries with the next one if the log lags by more than that.
 """
 
 ENOUGH = 3
-"""The minimum number of requests, failures or exits from which a test draws a conclusion."""
+"""The minimum number of observations (requests, failures or container exits) that a test needs to draw a conclusion."""
 
 NO_PATH = (
     "the port serves HTTP, but no request path is known; use --request /PATH, or add the annotation simian-army/request"

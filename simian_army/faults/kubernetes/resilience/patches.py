@@ -41,7 +41,8 @@ class TemplateChange(Value):
     def for_workload(self, source: Json, verified: str) -> VerifiedPatch | None:
         """Convert this change to a patch for ``source``, the Deployment or Rollout that defines the pod template.
 
-        Return None if the change refers to a container that is no longer in the template.
+        ``verified`` describes the test result that showed that the change works. Return None if the change refers to a
+        container that is no longer in the template.
         """
         operations: list[Json] = []
         spec: dict[str, Any] = {} if self.grace is None else {_GRACE: self.grace}
@@ -84,7 +85,10 @@ def pre_stop_sleep(template: Json, drain: float) -> TemplateChange | None:
 
 
 def startup_probe(template: Json, name: str) -> TemplateChange | None:
-    """Give a container five minutes to pass its startup or liveness check for the first time."""
+    """Propose a startup probe that gives the named container five minutes to start.
+
+    The probe reuses the check from the container's existing startup or liveness probe. Return None if it has neither.
+    """
     container = _container(template, name)
     probe = container.get("startupProbe") or container.get("livenessProbe")
     if not probe:

@@ -52,7 +52,10 @@ class Request(NamedTuple):
 
 
 class Tick(Struct):
-    """One line of the sidecar's log; see ``Tick`` in sidecar/resilience.py."""
+    """A status report that the test sidecar periodically writes to its log, with its latest measurements.
+
+    ``Tick`` in sidecar/resilience.py describes the fields.
+    """
 
     number: int = 0
     time: float = 0.0
@@ -171,9 +174,10 @@ class RunningPod(Struct):
         return True
 
     def send_step(self, mode: str, rate: float = 0, parallel: int = 1, seconds: float = 0) -> float:
-        """Send the sidecar a new forwarding mode and request load, and wait until it applies them.
+        """Send the sidecar new instructions, and wait until it has applied them.
 
-        Return the time at which they took effect, on the node's clock.
+        ``mode`` sets how it handles connections to the dependency, and the other arguments set how much test traffic it
+        sends. Return the time at which the instructions took effect, on the node's clock.
         """
         self._step += 1
         value = step_text(self._step, mode, rate, parallel, seconds)

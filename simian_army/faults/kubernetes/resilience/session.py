@@ -1,4 +1,7 @@
-"""Run the tests of one workload in order, each on a suitable test pod, and test the proposed fixes."""
+"""Run a workload's resilience tests one after another, creating new test pods as needed.
+
+If a test finds a weakness that has a known fix, the test is repeated with that fix to verify it.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,7 @@ from simian_army.faults.kubernetes.resilience.running_pod import NotTested, Runn
 from simian_army.faults.kubernetes.resilience.workload import Workload
 
 CLEANUP_GRACE = 10
-"""The grace period, in seconds, for deleting a test pod outside the shutdown test."""
+"""The grace period, in seconds, for cleaning up a test pod. The shutdown test uses its own grace period."""
 
 _CANNOT_TEST = (NotTested, Refused, PlatformError)
 
@@ -57,7 +60,7 @@ class ResiliencePlan(Value):
 
     @property
     def first_dependency(self) -> Dependency | None:
-        """The dependency that the first test pod is set up to test.
+        """The dependency to route through the first test pod's sidecar, if the plan has only dependency tests.
 
         This is None if the plan includes a startup or shutdown test, or if no dependency can be tested.
         """
@@ -115,7 +118,7 @@ class Session(Struct):
         return replace(test, weaknesses=weaknesses, seconds=round(self.port.clock.monotonic() - began, 1))
 
     def _start(self, template: Json, dependency: Dependency | None = None) -> RunningPod:
-        """Return a fresh test pod, once it is ready and serves without errors."""
+        """Return a fresh test pod, after waiting until it is ready and serves requests without errors."""
         self.is_serving = False
         if not self.is_unused:
             if not (self.pod.is_gone or self.pod.delete(CLEANUP_GRACE)):

@@ -1,4 +1,4 @@
-"""The routes to which an Envoy Gateway ``BackendTrafficPolicy`` applies."""
+"""Support for injecting ``route-fault`` through an Envoy Gateway ``BackendTrafficPolicy``."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ class TrafficPolicyRoutes(Routes):
         return dict.fromkeys(str(backend["name"]) for backend in backends)
 
     def _routes(self, port: KubernetesNearPort, fault: Fault) -> Iterator[Json]:
-        """Yield the routes that the policy names. They are all in the policy's namespace."""
+        """Fetch the routes that the policy lists in ``targetRef`` or ``targetRefs`` from the policy's namespace."""
         single = value_at(self.obj, ("spec", "targetRef"))
         named = [*items_at(self.obj, ("spec", "targetRefs")), *([single] if single else [])]
         others = [str(target.get("kind")) for target in named if str(target.get("kind")).lower() not in ROUTE_KINDS]
