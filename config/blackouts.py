@@ -30,7 +30,10 @@ from simian_army.scheduler.calendars.holidays import (
 
 REFRESH = {"url": timedelta(minutes=10), "file": timedelta(seconds=2)}
 STALE = {"url": timedelta(hours=1), "file": timedelta(minutes=1)}
-"""The default refresh interval (``REFRESH``) and maximum cache age (``STALE``) of a calendar URL or file."""
+"""Defaults for caching an iCalendar, depending on whether it comes from a URL or a file.
+
+``REFRESH`` is how often the calendar is reloaded, and ``STALE`` is how long a cached copy stays valid.
+"""
 
 WORDS = ("weekdays", "daily", "dates", "days", "holidays", "ical", "calendar")
 """The keys that define when a blackout applies. At least one is required."""

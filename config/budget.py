@@ -90,11 +90,11 @@ class MonkeyBudget(Section):
         default=None, description="Maximum percentage of a namespace's targets affected at the same time, rounded down."
     )
     cooldown: Annotated[Gap | None, BeforeValidator(_parse_cooldown)] = Field(
-        default=None, description="Minimum time between the starts of two faults in one group."
+        default=None, description="Minimum time from the start of one fault to the start of the next in the same group."
     )
     due_after: DueAfter = Field(
         default=None,
-        description="Time without a fault after which an opted-in group gets priority in target selection.",
+        description="If an opted-in group has had no fault for this long, it gets priority when targets are selected.",
     )
 
 

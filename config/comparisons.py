@@ -21,7 +21,7 @@ MOST_SAMPLES = 1000
 
 
 class Serve(Listener):
-    """The API server for rollout tools and pipelines. An agent starts it if this section or `comparisons` is set."""
+    """The HTTP API that serves canary verdicts. An agent starts it if this section or `comparisons` is set."""
 
     NAME: ClassVar[str] = "serve"
 
@@ -29,7 +29,7 @@ class Serve(Listener):
 
 
 class ComparisonSection(JudgeSection):
-    """Compare a new release with the old one. In a metric, `$members` stands for the release being measured."""
+    """Compare a new release with the old one. In a metric's query, `$members` selects each release in turn."""
 
     FOR_ALL: ClassVar[frozenset[str]] = (JudgeSection.FOR_ALL - {"control"}) | {
         "warm_up",
@@ -47,7 +47,9 @@ class ComparisonSection(JudgeSection):
         ge=timedelta(0),
         description="How long metrics must be collected before the verdict can be `pass`.",
     )
-    last: Duration = Field(default=timedelta(hours=1), description="Maximum lookback period for the compared metrics.")
+    last: Duration = Field(
+        default=timedelta(hours=1), description="How far back to look, at most, when comparing metrics."
+    )
     timeout: Duration | None = Field(
         default=timedelta(seconds=8),
         gt=timedelta(0),

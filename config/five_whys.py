@@ -34,9 +34,9 @@ class Why(Section):
 
 
 class Analysis(Section):
-    """A "five whys" file, which lists the causes of a failed run.
+    """A "five whys" root cause analysis of a failed run, as read from a YAML file.
 
-    ``run`` is the ID of that run. A file that omits the ID is accepted for any run.
+    ``run`` is the ID of the failed run. If the file omits it, the analysis can be submitted for any run.
     """
 
     run: str = ""
@@ -65,7 +65,7 @@ def load_analysis(path: Path, run: str) -> tuple[Why, ...]:
 
 
 def written(run: str, whys: Iterable[Sequence[str]]) -> str:
-    """Return the text of an analysis file with these causes, each given as (why, remedy, owner)."""
+    """Render a run's "five whys" analysis as YAML. Each item of ``whys`` is a (cause, remedy, owner) tuple."""
     name = run or "RUN"
     file = f"analysis-{name}.yaml"
     command = simian("analyse {} --file {}", name, str(file))

@@ -173,7 +173,10 @@ def steady_states_of(path: Path) -> dict[int, dict[str, SteadyStateSection]]:
 def misplaced_probes(
     path: Path, sections: Mapping[str, SteadyStateSection], platforms: Collection[str]
 ) -> ConfigError | None:
-    """Return an error that lists the game day's probes whose platform is not configured, or None if there are none."""
+    """Check that a game day's probes use only configured platforms.
+
+    Return a ConfigError that lists the offending probes, or None if there are none.
+    """
     _, lines, _ = read_keys(path, HOW_TO_WRITE)
     wrong = [
         Mistake(str(path), line_of(lines, where), where, *rest) for where, *rest in misplaced(sections, platforms, ())

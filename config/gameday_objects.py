@@ -26,7 +26,7 @@ class NamedProbe(SteadyStateSection):
 
 
 class GameDayObjects(Section):
-    """The monkeys, probes and limits for GameDay objects. If no monkey is listed, GameDay objects are ignored."""
+    """The monkeys, probes and limits for GameDay custom resources, which are ignored unless a monkey is listed."""
 
     monkeys: Names = Field(default=(), description="Monkeys that GameDays may run. If empty, GameDays are ignored.")
     probes: Mapping[str, NamedProbe] = Field(default={}, description="Named probes that GameDays may use.")
@@ -86,5 +86,5 @@ def _leaves_namespace(monkey: Any) -> str:
     for fault in monkey.plugin.needs.faults:
         plugin = installed("fault").get(fault)
         if plugin and ("list", "", "pods", "") in plugin.options.granted_everywhere():
-            return f"injects {fault}, which affects a node and all its pods, regardless of their namespace"
+            return f"injects {fault}, which affects a whole node, including pods in other namespaces"
     return ""

@@ -93,7 +93,10 @@ class GameDaySpec(Section):
     probes: tuple[Name, ...] = Field(
         default=(),
         max_length=MOST_PROBES,
-        description="Probes that must pass throughout the game day, from the agent's `game_day_objects.probes`.",
+        description=(
+            "Names of probes that must pass throughout the game day. Each must be defined in the agent's "
+            "`game_day_objects.probes`."
+        ),
     )
     first: int = Field(default=1, alias="from", ge=1, description="Number of the first step to run.")
     schedule: Schedule | None = Field(
@@ -102,7 +105,10 @@ class GameDaySpec(Section):
     )
     suspend: bool = Field(
         default=False,
-        description="Do not start automatically. To start manually, run the command shown in `status.commands`.",
+        description=(
+            "If true, the game day does not start automatically. To start it, run the command shown in "
+            "`status.commands`."
+        ),
     )
     fleet: str = Field(
         default="",

@@ -24,8 +24,8 @@ class HaltSection(Section):
         pattern=NAME,
         max_length=63,
         description=(
-            "Namespace of the halt ConfigMap. If set, `simian halt` also annotates that ConfigMap. By default, an "
-            "in-cluster agent uses its own namespace, and other agents read no ConfigMap."
+            "Namespace of the halt ConfigMap. If set, `simian halt` also annotates that ConfigMap. If not, an "
+            "in-cluster agent uses its own namespace, and an agent outside the cluster does not read the ConfigMap."
         ),
     )
     configmap: str = Field(
@@ -44,7 +44,7 @@ class WatchdogSection(Section):
         pattern=NAME,
         max_length=63,
         description=(
-            "Namespace for the watchdog's Secrets. Defaults to the agent's namespace. Outside a cluster, "
-            "the watchdog's records are stored in files by default."
+            "Namespace of the Secrets that store the watchdog's records. Defaults to the agent's namespace. Outside a "
+            "cluster, the records are stored in files by default."
         ),
     )

@@ -30,7 +30,7 @@ class WatchEntry(Section):
     name: str = Field(
         pattern=r"^[a-z0-9][a-z0-9-]{0,39}$",
         examples=["shop"],
-        description="Name of this entry. Its events show `immune/NAME` in place of a monkey name.",
+        description="Name of this entry. Events show it as `immune/NAME` where they would normally name a monkey.",
     )
     select: WorkloadSelect = optional_section("Workloads to watch. Defaults to all.")
     steady_state: tuple[SteadyStateSection, ...] = Field(
@@ -67,7 +67,10 @@ class HookSection(Section):
         description="CA bundle to use instead of the system CAs. The path is relative to the configuration file.",
     )
     timeout: Duration = Field(
-        default=timedelta(seconds=5), gt=timedelta(0), le=timedelta(seconds=10), description="Timeout for one attempt."
+        default=timedelta(seconds=5),
+        gt=timedelta(0),
+        le=timedelta(seconds=10),
+        description="Timeout for each attempt to call the webhook.",
     )
 
     @model_validator(mode="after")

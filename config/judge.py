@@ -71,8 +71,8 @@ class JudgeMetric(Section):
         default=FATAL,
         examples=["5x"],
         description=(
-            "Factor by which this metric must be worse than the control to force a `fail` verdict. The whole "
-            "confidence interval must exceed this factor. Does not apply to `info` metrics."
+            "Fail the comparison outright if this metric is this many times worse than in the control group, across "
+            "the whole confidence interval. Does not apply to `info` metrics."
         ),
     )
     limit: float | None = Field(
@@ -110,7 +110,7 @@ class JudgeMetric(Section):
         )
 
     def misplaced(self, kind: str) -> Iterator[tuple[str, str, str]]:
-        """Check this metric's keys against its source, ``kind``, which is ``prometheus`` or ``cloudwatch``.
+        """Check that this metric has the right settings for its data source, ``kind`` (Prometheus or CloudWatch).
 
         Yield (key, message, suggestion) for each missing or invalid key.
         """
@@ -136,7 +136,7 @@ class JudgeMetric(Section):
 
 
 class JudgeSection(ProbeSection):
-    """Compare Prometheus or CloudWatch metrics between a group's affected and unaffected members during each fault."""
+    """Compare the Prometheus or CloudWatch metrics of affected and unaffected pods or instances during each fault."""
 
     KEYS: ClassVar[Mapping[str, frozenset[str]]] = {
         "prometheus": SERVER | {"sigv4", "timeout"},
@@ -218,7 +218,10 @@ class JudgeSection(ProbeSection):
             yield "control", "CloudWatch does not support wildcards", "list the exact names, without *"
 
     def too_short(self, hold: timedelta) -> Iterator[tuple[str, str, str]]:
-        """Yield an error if the fault duration ``hold`` is too short for the judge to collect enough samples."""
+        """Yield an error if the fault would end before enough metric samples could be collected.
+
+        ``hold`` is the fault's duration. The error is a (key, message, suggestion) tuple.
+        """
         if hold < FEWEST_SAMPLES * self.interval:
             unit, seconds = ("m", 60) if self.cloudwatch else ("s", 1)  # CloudWatch periods are whole minutes
             longest = int(hold.total_seconds() // (FEWEST_SAMPLES * seconds))

@@ -101,12 +101,12 @@ def load_for_reading(path: Path, vet: Vet = allow_any_plugin) -> LoadedConfig:
 
 
 def load_monkeys(path: Path, vet: Vet = allow_any_plugin) -> tuple[MonkeyEntry, ...]:
-    """Read only the monkeys from a config file. This is for offline commands, which may lack access to the secrets.
+    """Read only the monkeys from a config file, for offline commands that may have no access to secrets.
 
-    Monkeys that refer to an unreadable secret are omitted.
+    An unreadable secret is not an error here: the monkey or section that refers to it is skipped.
 
     Raises:
-        ConfigError: the file is invalid. A section or monkey whose secret cannot be read causes no errors.
+        ConfigError: the rest of the file is invalid.
     """
     return _read(path, vet).monkeys()
 
@@ -229,7 +229,10 @@ def _part_of(path: str) -> str:
 
 
 def _is_about(path: str, keys: Iterable[str]) -> bool:
-    """Return whether the key ``path`` is one of ``keys``, or is an ancestor or descendant of one."""
+    """Return whether a validation error at ``path`` concerns one of the configuration keys in ``keys``.
+
+    It does if ``path`` is the key itself, a section that contains the key, or an item in the key's list.
+    """
     return any(f"{key}.".startswith((f"{path}.", f"{path}[")) or path.startswith(f"{key}[") for key in keys)
 
 

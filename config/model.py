@@ -1,7 +1,7 @@
-"""Base classes for declaring the sections of a YAML file, which ``config/reading.py`` validates.
+"""Base classes for declaring the schema of a YAML file. ``config/reading.py`` validates files against that schema.
 
 The API is modelled on pydantic's. Pydantic itself would add 0.1 s to each command, because it builds a validator for
-every key at startup. This module inspects a section only if the file contains it.
+every key at startup. This module avoids that cost by inspecting only the sections that appear in the file.
 """
 
 from __future__ import annotations
@@ -117,16 +117,20 @@ class AfterValidator(Value):
 
 
 class ValidationInfo(Value):
-    """The context passed to a validator: the function that checks plug-ins, and the keys validated so far."""
+    """The context passed to a validator method as its ``info`` argument, as in pydantic.
+
+    ``data`` holds the section's values that have been validated so far. ``check_plugin`` validates a plug-in's
+    settings.
+    """
 
     check_plugin: Vet
     data: Mapping[str, Any]
 
 
 class SectionValidator(Value):
-    """A validator method, together with the ``keys`` that it checks.
+    """A method that was decorated with ``field_validator`` or ``model_validator``.
 
-    A validator for the whole section has a single empty string as its key.
+    ``keys`` names the fields that the method validates. It is ``("",)`` if the method validates the whole section.
     """
 
     method: Callable[..., Any]
@@ -147,7 +151,11 @@ def field_validator(*keys: str, mode: Literal["before", "after"] = "after") -> C
 
 
 def model_validator(*, mode: Literal["before", "after"]) -> Callable[[Any], Any]:
-    """Register a method that validates the parsed section, or a class method that validates its raw values."""
+    """Return a decorator that registers a validator for a whole section, as in pydantic.
+
+    With ``mode="before"``, decorate a class method, which receives the raw values. With ``mode="after"``, decorate an
+    instance method, which runs on the parsed section.
+    """
     return lambda method: SectionValidator(getattr(method, "__func__", method), ("",), mode == "before")
 
 
@@ -210,7 +218,10 @@ def _shown(value: Any) -> Any:
 
 
 def _given(value: Any) -> Any:
-    """Like ``_shown``, but omit keys that have their default value, and sections that contain only defaults."""
+    """Prepare a configuration value for serialization, keeping only the settings that differ from their defaults.
+
+    Secrets are left out, and so are nested sections that contain only defaults.
+    """
     shown = _shown(value)
     if not isinstance(value, Section):
         return shown

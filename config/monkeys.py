@@ -49,7 +49,10 @@ def hold_mistakes(faults: Iterable[str], hold: timedelta) -> Iterator[ParamProbl
 
 
 def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
-    """Yield an error and a suggestion for each setting that prevents announcing a monkey's runs in advance."""
+    """Check that a monkey with ``announce`` set can actually announce its runs in advance.
+
+    Yield (key, message, suggestion) for each conflicting setting, such as a manual schedule.
+    """
     if monkey.announce is None:
         return
     if monkey.on != "kubernetes":
@@ -71,7 +74,7 @@ def _parse_days(value: object) -> object:
 
 
 class EachGroup(Section):
-    """How often each group gets a fault. Give ``mean`` and ``min`` in the same unit: days or working days."""
+    """How often each workload or other group gets a fault. ``mean`` and ``min`` must use the same unit."""
 
     mean: Annotated[WholeDays, BeforeValidator(_parse_days)] = Field(
         description="Mean time between two faults in one group, in days or working days."
@@ -145,7 +148,7 @@ def _parse_step(value: object) -> Amount:
 
 
 class Stages(Section):
-    """Limits how many targets a run may select, starting with a few and allowing more after successful runs."""
+    """Limits the number of targets per run. The limit starts low, and rises in stages as runs succeed."""
 
     steps: tuple[Annotated[Amount, BeforeValidator(_parse_step)], ...] = Field(
         description="Limit on targets per run at each stage, as a number or a percentage of the eligible targets."
@@ -171,8 +174,8 @@ class Segment(Section):
     """The subset of targets that a monkey may affect. Set exactly one of namespaces, zones, version and percent."""
 
     WORDS: ClassVar[tuple[str, ...]] = ("namespaces", "zones", "version", "percent")
-    namespaces: KubernetesPatterns = Field(default=(), description="Namespaces. Kubernetes only.")
-    zones: Patterns = Field(default=(), description="Zones. Not supported on toxiproxy.")
+    namespaces: KubernetesPatterns = Field(default=(), description="Namespaces to include. Kubernetes only.")
+    zones: Patterns = Field(default=(), description="Availability zones to include. Not supported on toxiproxy.")
     version: str = Field(
         default="",
         pattern=r"^([^=\s]+=\S+)?$",
@@ -297,7 +300,9 @@ class Select(Section):
         default="", description="Label selector for the target's namespace. Kubernetes only."
     )
     regions: Annotated[Regions, Some] = Field(default=(), description="`REGION` or `ACCOUNT/REGION`. AWS only.")
-    endpoints: Annotated[Patterns, Some] = Field(default=(), description="Servers, as `HOST:PORT`. Toxiproxy only.")
+    endpoints: Annotated[Patterns, Some] = Field(
+        default=(), description="Servers to select proxies from, as `HOST:PORT`. Toxiproxy only."
+    )
     owners: Annotated[Patterns, Some, AfterValidator(_check_owners)] = Field(
         default=(),
         description="Top-level owner kinds, such as `Deployment`, or `none` for no owner. Kubernetes only.",
@@ -310,7 +315,9 @@ class Select(Section):
     nodes: Annotated[KubernetesPatterns, Some] = Field(
         default=(), description="Names of nodes. A pod matches if it runs on one of these nodes. Kubernetes only."
     )
-    zones: Annotated[Patterns, Some] = Field(default=(), description="Zones. Not supported on toxiproxy.")
+    zones: Annotated[Patterns, Some] = Field(
+        default=(), description="Availability zones to select targets from. Not supported on toxiproxy."
+    )
 
     @property
     def scopes(self) -> Names:
@@ -344,7 +351,10 @@ class Select(Section):
 
 
 def _check_labels(query: str, on: str) -> None:
-    """Raise an error if the label query is invalid. AWS tag keys allow more characters than label keys."""
+    """Raise an error if ``query`` is not a valid label selector for the platform ``on``.
+
+    On AWS the selector matches tags, whose keys allow more characters than Kubernetes label keys do.
+    """
     if on == "kubernetes":
         compile_query(query)
         return

@@ -101,7 +101,10 @@ class NoticeSection(Section):
         description="Send only events about targets whose `simian-army/owner` label matches one of these owners.",
     )
     timeout: Duration = Field(
-        default=timedelta(seconds=10), gt=timedelta(0), le=timedelta(minutes=1), description="Timeout for one attempt."
+        default=timedelta(seconds=10),
+        gt=timedelta(0),
+        le=timedelta(minutes=1),
+        description="Timeout for each attempt to send a notification.",
     )
     with_: Mapping[str, Any] = Field(
         default={},

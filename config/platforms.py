@@ -57,7 +57,7 @@ class ProxyPods(Section):
 
 
 def check_hosts(value: Names) -> Names:
-    """Validate and return the host name patterns, such as ``*.example.com``, that list the allowed external hosts."""
+    """Validate an allowlist of external hosts and return it. Wildcards such as ``*.example.com`` are accepted."""
     for number, pattern in enumerate(value):
         if not _HOST.fullmatch(pattern):
             host = re.sub(r"[:/].*", "", re.sub(r"^\w+://", "", pattern)).lower()
@@ -91,7 +91,9 @@ class Kubernetes(Section):
         default=500,
         ge=1,
         le=10_000,
-        description="Page size of list requests. Metadata-only requests use 2000 unless you change this value.",
+        description=(
+            "Number of objects per page in list requests. If left at the default, metadata-only requests use 2000."
+        ),
     )
     timeout: Duration = Field(default=timedelta(seconds=5), description="Request timeout.")
     exec: bool = Field(
@@ -178,7 +180,7 @@ class Aws(Section):
         max_length=128,
         description="Tag used to group instances that are not in an Auto Scaling group.",
     )
-    page_size: int = Field(default=200, ge=5, le=1000, description="Page size of list requests.")
+    page_size: int = Field(default=200, ge=5, le=1000, description="Number of results per page in list requests.")
     connect_timeout: Duration = Field(default=timedelta(seconds=3), description="Connection timeout.")
     timeout: Duration = Field(default=timedelta(seconds=10), description="Response timeout.")
 
@@ -290,14 +292,17 @@ class Platforms(Section):
 
     @property
     def timeout(self) -> float:
-        """Return the longest time that one request may take, in seconds."""
+        """Return the longest API request timeout of any configured platform, in seconds, including connection time."""
         limits = [
             section.timeout + getattr(section, "connect_timeout", timedelta(0)) for section in self.given.values()
         ]
         return max(limits).total_seconds()
 
     def unmatched(self, platform: str, key: str, patterns: Names) -> Iterator[tuple[str, str, str]]:
-        """Yield an error for each pattern that matches none of the configured regions or endpoints."""
+        """Check that each pattern matches a configured AWS region or toxiproxy endpoint.
+
+        Yield (key, message, suggestion) for each pattern that matches nothing.
+        """
         known: list[str] = []
         if platform == "aws" and self.aws:
             known = [f"{account}/{region}" for region in self.aws.regions for account in self.aws.accounts or ("*",)]

@@ -68,8 +68,9 @@ def _located(problems: Sequence[Problem]) -> LocatedError:
 def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") -> tuple[Any, Sequence[Problem]]:
     """Try to create the plug-in, and return ``(instance, problems)``. The instance is None if it was not created.
 
-    A guard is not created here; only its parameter names are checked. If the guard later fails to load, it denies
-    every fault. That is safer than rejecting the configuration, which would also prevent reverts.
+    Guard plug-ins are not instantiated here; only their parameter names are checked. A broken guard would otherwise
+    invalidate the whole configuration, which would prevent reverts too. Instead, a guard that fails to load denies
+    every fault.
     """
     problems = _wrong_names(plugin, arguments)
     if problems or plugin.kind == "guard" or plugin.make is None:
@@ -126,7 +127,10 @@ def configured_faults(settings: Settings, platform: str) -> tuple[object, ...]:
 
 
 def fault_names(entry: MonkeyEntry) -> tuple[str, ...]:
-    """Return the faults that a configured monkey may propose, or an empty tuple if its plug-in cannot be loaded."""
+    """Return the names of the faults that a configured monkey may propose.
+
+    The result is empty if the monkey's plug-in cannot be loaded.
+    """
     plugin = installed("monkey").get(entry.use)
     return monkey_of(entry).needs.faults if plugin and plugin.make else ()
 
@@ -188,9 +192,9 @@ def _refused_by_fault(monkey: Monkey) -> Iterator[Problem]:
 
 
 def _first_named(text: str, arguments: Mapping[str, Any]) -> str:
-    """Guess which of the ``arguments`` the error message ``text`` is about.
+    """Guess which argument an error message is about, by looking for the argument's name in ``text``.
 
-    Return the first argument name that appears before any comma, or an empty string if there is none.
+    Only the text up to the first comma is searched. Return the first name found, or an empty string.
     """
     return next((word for word in text.partition(",")[0].split() if word in arguments), "")
 

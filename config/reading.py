@@ -46,7 +46,9 @@ def allow_any_plugin(*_use: object) -> None:
 
 
 def read_section(kind: type[S], values: object, vet: Vet = allow_any_plugin) -> S:
-    """Build a section from a file's values. ``vet`` validates its plug-ins.
+    """Validate parsed YAML against the section class ``kind``, and return an instance of that class.
+
+    ``vet`` is called to check each plug-in that the section configures.
 
     Raises:
         LocatedError: the values are invalid. The exception lists every error.
@@ -106,7 +108,11 @@ def _unknown_keys(values: Mapping[str, Any], fields: Collection[FieldInfo]) -> d
 
 
 def _meant(key: str, fields: Collection[FieldInfo]) -> tuple[str, str]:
-    """Suggest a fix for an unknown key: a similar key or, if it is indented wrongly, the section it belongs in."""
+    """Guess what the user meant by an unknown key, and return (intended key, suggestion).
+
+    The key may be misspelled, or it may belong in a nested section. The intended key is empty if there is no good
+    guess.
+    """
     names = [field.alias for field in fields]
     for field in fields:
         for section in _sections_in(field.annotation):
@@ -288,7 +294,10 @@ def _check_limits(value: Any, field: FieldInfo) -> None:
 
 
 def _below(key: str, error: ValueError) -> list[Found]:
-    """Return the errors in a key's value, with the key prepended to their paths."""
+    """Convert an exception from validating ``key`` to a list of errors whose paths start with that key.
+
+    For example, if ``key`` is ``schedule``, an error at ``every`` becomes an error at ``schedule.every``.
+    """
     message = re.sub("^(True|False|None) ", lambda word: word[0].lower(), str(error))  # as YAML writes them
     found = error.found if isinstance(error, LocatedError) else [("", message, "")]
     return [(f"{key}.{at}" if at and at[0] != "[" else key + at, message, hint) for at, message, hint in found]

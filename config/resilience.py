@@ -35,13 +35,13 @@ class ResilienceSection(Section):
         default=_DEFAULT.drain,
         ge=_SECOND,
         le=timedelta(seconds=50),
-        description="How long a pod must keep serving requests after it is deleted.",
+        description="How long a deleted pod must keep serving requests to pass the shutdown test.",
     )
     hang: Duration = Field(
         default=_DEFAULT.hang,
         ge=2 * _SECOND,
         le=timedelta(minutes=10),
-        description="How long a request may wait for a dependency that does not respond.",
+        description="The dependency test fails if a request hangs for this long while a dependency is unresponsive.",
     )
     reconnect: Duration = Field(
         default=_DEFAULT.reconnect,
@@ -50,7 +50,7 @@ class ResilienceSection(Section):
         description="How long requests may continue to fail after a dependency becomes available again.",
     )
     external_hosts: Patterns = Field(
-        default=(), description="Hosts outside the cluster that may be treated as dependencies."
+        default=(), description="Hosts outside the cluster that the dependency test is allowed to include."
     )
     cluster_domain: str = Field(
         default=_DEFAULT.cluster_domain,

@@ -141,7 +141,7 @@ def _check_query(value: object) -> object:
 
 
 class Spare(Section):
-    """Selects the members of a group (pods or instances) that faults must never stop."""
+    """Selects the pods or instances that faults must never stop."""
 
     labels: Annotated[str, BeforeValidator(_check_query)] = Field(
         default="", description="Label selector for protected pods or instances. On AWS, it matches tags."
@@ -156,7 +156,7 @@ class Quorum(Section):
         default=Amount(1),
         description="How many replicas must stay ready: a number, or a percentage of the desired count (rounded up).",
     )
-    spare_lone: bool = Field(default=True, description="Protect groups that have only one pod or instance.")
+    spare_lone: bool = Field(default=True, description="Deny faults that would stop a group's only pod or instance.")
     whole: bool = Field(
         default=True, description="Protect groups that are missing a replica or have a rollout in progress."
     )
@@ -171,7 +171,11 @@ class Quorum(Section):
 
     @property
     def floors(self) -> tuple[str, ...]:
-        """Return the names of the enabled minimum-size checks: ``pdb`` (disruption budgets), ``hpa`` (autoscalers)."""
+        """Return the names of the enabled settings among ``pdb`` and ``hpa``.
+
+        Each makes faults respect a minimum number of ready pods: ``pdb`` takes it from the PodDisruptionBudget, and
+        ``hpa`` from the autoscaler.
+        """
         return tuple(name for name in ("pdb", "hpa") if getattr(self, name))
 
 
@@ -218,7 +222,9 @@ class Safety(Section):
         default=(), description="Time windows in which no new fault starts and any active fault is reverted."
     )
     budget: FleetBudget = optional_section("Fleet-wide fault limits.")
-    min_age: Duration = Field(default=timedelta(0), description="Minimum age of a target.")
+    min_age: Duration = Field(
+        default=timedelta(0), description="How old a target must be before it can receive a fault."
+    )
     protected: Annotated[KubernetesPatterns, AfterValidator(_check_protected)] = Field(
         default=("kube-system", "kube-public", "kube-node-lease"),
         description="Namespaces in which no fault is injected.",
@@ -229,9 +235,11 @@ class Safety(Section):
     )
     allow_irreversible: Names = Field(
         default=(),
-        description="Irreversible faults to allow. These cannot be undone, and destroyed resources are not replaced.",
+        description=(
+            "Names of the irreversible faults to allow. Resources that they destroy are not restored or replaced."
+        ),
     )
-    quorum: Quorum = optional_section("How many members of a group must stay healthy.")
+    quorum: Quorum = optional_section("How many pods or instances in each group must stay healthy.")
     max_stuck: int = Field(
         default=3, ge=1, description="Block new faults while at least this many faults are stuck (cannot be reverted)."
     )
@@ -255,7 +263,9 @@ class Safety(Section):
         examples=['[require-probes, "kyverno/*"]'],
         description="Deny faults on workloads that fail these policies, according to policy reports.",
     )
-    policy_warnings: bool = Field(default=False, description="Treat `warn` results as failures for `policies`.")
+    policy_warnings: bool = Field(
+        default=False, description="When checking `policies`, treat a `warn` result in a policy report as a failure."
+    )
     guards: tuple[GuardPlugin, ...] = Field(default=(), description="Additional safety guards provided by plug-ins.")
 
     @model_validator(mode="after")

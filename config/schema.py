@@ -66,7 +66,9 @@ class Schedule(Section):
 
     every: Duration | None = Field(
         default=None,
-        description="Time between runs, counted from local midnight. Intervals over 1d must be whole days.",
+        description=(
+            "Time between runs. The schedule is aligned to local midnight. Intervals over 1d must be whole days."
+        ),
     )
     cron: Annotated[Cron, BeforeValidator(_parse_cron)] | None = Field(
         default=None, description="Cron expression with five fields. Use names for weekdays, not numbers."
@@ -83,11 +85,13 @@ class Schedule(Section):
         default=timedelta(0),
         le=timedelta(days=1),
         description=(
-            "How long a new revision must be stable before the run. Used only with `after`. "
-            "The wait is never shorter than `min_age`."
+            "With `after: rollout`, how long a new revision must be stable before the monkey runs. The wait is never "
+            "shorter than `min_age`."
         ),
     )
-    between: Window | None = Field(default=None, description="Daily window for runs.")
+    between: Window | None = Field(
+        default=None, description="Time of day during which runs may start, such as `09:00-16:00`."
+    )
     jitter: Duration = Field(default=timedelta(0), description="Delay each run by a random time, up to this limit.")
 
     @model_validator(mode="before")
@@ -119,7 +123,7 @@ class Schedule(Section):
             raise ValueError('`mtbf` requires a window that does not cross midnight, such as `between: "09:00-16:00"`')
         if self.mtbf is None and not self._ever_runs():
             why = (
-                "the `every` intervals start at midnight, and no scheduled time falls within the `between` window"
+                "no run falls within the `between` window (`every` intervals are counted from midnight)"
                 if self.every
                 else "the `cron` expression specifies a nonexistent date, or a time outside the `between` window"
             )
@@ -280,13 +284,17 @@ class LeaderSection(Section):
     )
 
     def lasts(self, request: float) -> float:
-        """Return the duration of the leader lease in seconds. ``request`` is the timeout of one request, in seconds."""
+        """Return the duration of the leader lease in seconds.
+
+        If no duration is configured, the default is long enough for an API request that takes ``request`` seconds.
+        """
         return self.duration.total_seconds() if self.duration else max(15.0, self.shortest(request))
 
     def shortest(self, request: float) -> float:
         """Return the minimum duration of the leader lease, in seconds.
 
-        The lease must outlast a request that starts just before the lease is due to be renewed.
+        ``request`` is the API request timeout in seconds. Even a request that starts just before the next renewal must
+        finish before the lease expires.
         """
         renew = self.renew.total_seconds()
         return max(request + SPARE + renew, 3 * renew)
@@ -298,7 +306,10 @@ class Settings(Section):
     fleet: str = Field(
         pattern=r"^[a-z0-9][a-z0-9-]{0,39}$",
         examples=["shop-eu"],
-        description="Unique name of this fleet (Simian Army installation). Included in events and fault marks.",
+        description=(
+            "Unique name of this fleet (Simian Army installation). Included in events, and in the marks (annotations "
+            "or tags) that faults put on their targets."
+        ),
     )
     dry_run: bool = Field(
         default=True,
@@ -313,7 +324,10 @@ class Settings(Section):
     )
     key: SecretStr = Field(
         examples=["${file:simian.key} (for a new fleet, generate the key with `openssl rand -hex 32`)"],
-        description="Secret of at least 16 characters, used to sign fault marks, watchdog records and the ledger.",
+        description=(
+            "Secret of at least 16 characters, used to sign the ledger, watchdog records, and the marks (annotations "
+            "or tags) that faults put on their targets."
+        ),
     )
     seed: str = Field(default="", description="Seed for all random choices. Defaults to a value derived from `key`.")
     platforms: Platforms = Field(
@@ -349,7 +363,10 @@ class Settings(Section):
         return self.dry_run or any(entry.dry_run for entry in self.monkeys if entry.name == monkey)
 
     def probes(self) -> dict[str, ProbeSection]:
-        """Return all probes, including those of steady states and judges, indexed by their key path in the file."""
+        """Return every probe in the configuration, keyed by its path, such as ``safety.probes[0]``.
+
+        This includes the ``steady_state`` probes and each monkey's ``judge`` section.
+        """
         found: dict[str, ProbeSection] = {**keyed("safety.probes", self.safety.probes)}
         for number, monkey in enumerate(self.monkeys):
             found |= keyed(f"monkeys[{number}].steady_state", monkey.steady_state)
@@ -443,7 +460,7 @@ class Settings(Section):
         needed, duration = self.leader.shortest(request), self.leader.duration
         mistakes = []
         if duration and duration.total_seconds() < needed:
-            why = f"the leader lease must outlast the {request:g}s platform request timeout plus the time to renew"
+            why = f"the leader lease must outlast the {request:g}s platform request timeout plus the renewal interval"
             mistakes.append(("leader.duration", why, f"use {math.ceil(needed)}s or more, or remove the key"))
         if needed > LONGEST_LEASE.total_seconds():
             why = f"a request timeout of {request:g}s would require a leader lease longer than the 1m maximum"

@@ -43,7 +43,10 @@ def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds)
 
 
 def check_selectors(loaded: LoadedConfig, entries: Mapping[str, ConfiguredMonkey], kinds: FaultKinds) -> None:
-    """Raise ConfigError if a monkey's settings do not suit its targets, such as selecting nodes by namespace."""
+    """Raise ConfigError if a monkey has a setting that cannot apply to the kind of object that it targets.
+
+    For example, a monkey that targets nodes cannot select them by namespace.
+    """
     mistakes = []
     for number, section in enumerate(loaded.settings.monkeys):
         selectors = entries[section.name].selectors if section.name in entries else ()

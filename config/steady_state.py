@@ -27,7 +27,7 @@ def _parse_within(value: object) -> object:
 
 
 class SteadyStateSection(ProbeSection):
-    """One steady-state probe: ``workload``, ``cloudwatch_metric``, or any kind that ``safety.probes`` accepts."""
+    """One steady-state probe. Supports every type in ``safety.probes``, plus ``workload`` and ``cloudwatch_metric``."""
 
     KEYS: ClassVar[Mapping[str, frozenset[str]]] = {
         **KEYS,
@@ -49,7 +49,8 @@ class SteadyStateSection(ProbeSection):
         default="",
         pattern=r"^(\S.*/[^/]+)?$",
         description=(
-            "A metric, such as `AWS/ApplicationELB/RequestCount`, whose latest value must be between `min` and `max`."
+            "A CloudWatch metric, such as `AWS/ApplicationELB/RequestCount`, whose latest value must be between `min` "
+            "and `max`."
         ),
     )
     dimensions: Mapping[str, str] = Field(default={}, description="All dimensions of the CloudWatch metric.")
@@ -83,7 +84,7 @@ class SteadyStateSection(ProbeSection):
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "Time allowed for the probe to recover, measured from the end of the fault (or from injection, for an "
+            "Time allowed for the probe to recover, measured from the end of the fault (or from injection, for a "
             "momentary fault). If set, a failing probe does not end the fault early."
         ),
     )
@@ -96,7 +97,8 @@ class SteadyStateSection(ProbeSection):
     def seconds(self) -> float:
         """Return the probe's timeout in seconds.
 
-        If ``timeout`` is not set, the default is extended for CloudWatch metrics and for pages that may respond slowly.
+        An explicit ``timeout`` takes precedence. Otherwise the default is raised to 5 s for a CloudWatch metric, and to
+        twice the allowed response time (``within``) for an HTTP probe, up to 10 s.
         """
         slowest = self.within.total_seconds() if self.http and self.within else 0.0
         slowest = 5.0 if self.cloudwatch_metric else 2 * slowest
@@ -118,6 +120,6 @@ class SteadyStateSection(ProbeSection):
         if self.rate == 1:
             yield (
                 "rate",
-                "1 request per second is too low to reach the probe's failure threshold of 3 failures within 2 s",
+                "1 request per second is too few: the probe needs 3 failed requests within 2 s to detect a failure",
                 "use at least 2, or 0 to disable high-rate probing",
             )

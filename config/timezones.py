@@ -1,4 +1,4 @@
-"""The time zones accepted in a configuration: location-based zones, and UTC."""
+"""Validate the time zone names in a configuration. UTC and IANA names such as ``Europe/Berlin`` are accepted."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NOWHERE = {
     "localtime": "an alias for the host's local time zone",
     "posixrules": "a file of default daylight saving rules",
     "Factory": "the placeholder for an unconfigured time zone",
-    "posix": "an entry in a duplicate copy of the time zone database",
+    "posix": "a duplicate from the time zone database's posix/ directory",
     "right": "a variant that counts leap seconds",
 }
 """Time zone database entries that are not geographic zones. Each maps to a description for the error message."""
@@ -42,7 +42,10 @@ def _error(message: str, near: str) -> LocatedError:
 
 
 def _most_similar(value: str) -> str:
-    """Return the time zone most similar to ``value``, which may be just a city name, in any case or with spaces."""
+    """Return the time zone that the user probably meant, or an empty string if there is no close match.
+
+    Matching ignores case and accepts a bare city name, so ``new york`` gives ``America/New_York``.
+    """
     wanted = value.strip().replace(" ", "_").casefold()
     known = sorted(name for name in available_timezones() if name.partition("/")[0] not in NOWHERE)
     by_name = {name.casefold(): name for name in known}

@@ -23,7 +23,7 @@ DEEPEST = 50
 """The maximum nesting depth of sections and lists. A real configuration has fewer than ten levels."""
 
 MOST_VALUES = 50_000
-"""The maximum number of keys and values in a file. It rejects huge files, which could take half a minute to parse."""
+"""The maximum number of keys and values in a file. Without a limit, a huge file could take half a minute to parse."""
 
 Lines = dict[str, int]
 

@@ -17,7 +17,7 @@ KUBE_MONKEY = "kube-monkey"
 IDENTIFIER, MTBF = "kube-monkey/identifier", "kube-monkey/mtbf"
 MODE, VALUE = "kube-monkey/kill-mode", "kube-monkey/kill-value"
 HIGHEST_VALUE = {"fixed": 99999, "fixed-percent": 100, "random-max-percent": 100}
-"""The kill modes that require a value, with the maximum for each."""
+"""The maximum ``kube-monkey/kill-value`` for each ``kube-monkey/kill-mode`` that takes a value."""
 KILL_ALL = "kill-all"
 
 _MTBF = re.compile(r"([1-9][0-9]{0,4})([dhm]?)", re.ASCII)
@@ -53,7 +53,7 @@ class LabelledPace(Value):
 
     @property
     def mode(self) -> Mode:
-        """The chaos monkey `mode` that corresponds to the kill mode, such as ``"all"`` or ``{"fixed": 2}``."""
+        """The kill mode from the labels, converted to our `mode` setting, such as ``"all"`` or ``{"fixed": 2}``."""
         return "all" if self.kill_mode == KILL_ALL else {self.kill_mode: self.number}
 
 
@@ -122,7 +122,10 @@ def _parse(mtbf: LabelValue | None, mode: LabelValue | None, value: LabelValue |
 
 
 def _parse_kill_mode(mode: LabelValue | None, value: LabelValue | None) -> tuple[str, int] | str:
-    """Return the kill mode and its value, or an error message if the labels are invalid."""
+    """Parse kube-monkey's ``kill-mode`` and ``kill-value`` labels into a pair such as ``("fixed", 2)``.
+
+    If the labels are invalid, return an error message instead.
+    """
     if mode is None:
         return "fixed", 1  # default to the smallest impact
     if mode.value == KILL_ALL:

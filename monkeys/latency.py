@@ -37,7 +37,7 @@ class LatencyMonkey:
 
     @property
     def needs(self) -> Needs:
-        """The single fault kind that this monkey proposes."""
+        """The monkey's requirements: just the fault kind that it is configured to inject."""
         return Needs(faults=(self._fault,))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:

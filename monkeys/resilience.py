@@ -30,7 +30,10 @@ class ResilienceMonkey:
 
     @classmethod
     def by_hand(cls, params: dict[str, Any]) -> ResilienceMonkey:
-        """Create the monkey for `simian test`. Unlike the constructor, this accepts any of the test's parameters."""
+        """Create the monkey for a test that a user starts with `simian test`.
+
+        ``params`` may hold any test parameter, whereas the constructor is limited to ``only`` and ``headers``.
+        """
         monkey = cls()
         monkey.params = params
         return monkey

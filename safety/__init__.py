@@ -1,4 +1,5 @@
-"""The guards, one per module. Each guard allows or denies a fault.
+"""Safety guards: the checks that allow or deny each fault. Each guard has its own module.
 
-Their class attributes, such as ``early``, are documented on ``GuardOptions`` in ``simian_army/core/guard_options.py``.
+A guard sets its options, such as ``early``, as class attributes. See ``GuardOptions`` in
+``simian_army/core/guard_options.py`` for their meaning.
 """

@@ -30,9 +30,9 @@ UNREADABLE = Fix("other", "make sure that the calendar can be read; an unreadabl
 class BlackoutGuard(Value):
     """Deny faults during a blackout of the fleet or an affected workload.
 
-    ``windows`` apply to the whole fleet and use local time in ``zone``. A calendar in ``calendars`` applies only if a
-    label names it. The guard looks for that label on every object that the fault harms, including the target, and on
-    each such object's workload and namespace.
+    ``windows`` apply to the whole fleet, in the time zone ``zone``. ``calendars`` holds additional blackouts, which an
+    object selects with the label ``simian-army/calendar``. The guard looks for that label on the target, on every other
+    affected object, and on their workloads and namespaces.
     """
 
     name: ClassVar[str] = "blackout"
@@ -65,8 +65,8 @@ class BlackoutGuard(Value):
     ) -> Verdict:
         """Deny if ``now`` falls in one of the blackout windows.
 
-        If the windows are calendars named in labels, ``chosen`` maps each calendar's name to the labelled object, for
-        use in the message. For fleet-wide windows, ``chosen`` is None.
+        For fleet-wide windows, omit ``chosen``. For calendars selected with the ``simian-army/calendar`` label, pass
+        ``{calendar name: object that has the label}``, so that the message can say why each calendar applies.
         """
         if not windows:
             return Verdict(self.name, allowed=True, reason="not applicable: no blackouts are configured")
@@ -121,9 +121,10 @@ def _chosen_by(window: BlackoutWindow | NamedCalendar, chosen: Mapping[str, str]
 
 
 def _harmed(scene: Scene) -> Iterator[Target]:
-    """Yield the target and everything else that the fault harms.
+    """Yield the fault's target, followed by the objects that the fault affects indirectly.
 
-    An unknown blast radius can be ignored here, because the ``blast-radius`` guard already denies such faults.
+    If those objects are unknown, only the target is yielded. This is safe, because the ``blast-radius`` guard denies
+    the fault in that case.
     """
     yield scene.fault.target
     yield from (other for other in scene.blast_radius or () if is_harmed(other))

@@ -26,9 +26,11 @@ CHOOSE_ANOTHER = Fix("other", "choose another target: this one affects pods in a
 class BlastRadiusGuard(Value):
     """Deny faults that indirectly affect something that is protected or has not opted in.
 
-    Static pods, finished pods and DaemonSet pods that the fault leaves running do not need to opt in. Pods in a
-    namespace that matches ``protected`` cannot opt in. ``also`` lists other tools' labels that count as an opt-in.
-    ``own`` maps a fault kind to True if it requires an opt-in label that names the fault.
+    No opt-in is needed for static pods, finished pods, or DaemonSet pods that the fault leaves running.
+
+    - ``protected``: patterns for the namespaces whose pods cannot opt in.
+    - ``also``: other tools' labels that count as an opt-in.
+    - ``own``: for each fault kind, whether it requires its own opt-in label, ``simian-army/chaos.FAULT``.
     """
 
     name: ClassVar[str] = "blast-radius"
@@ -96,7 +98,7 @@ def _fix_for(target: Target, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
 
 
 def _summary(others: Sequence[Target]) -> str:
-    """Count the other affected targets and name their workloads, as in ``6 more, from shop/Deployment/cart``."""
+    """Summarize the targets that a fault affects indirectly, as in ``6 more, from shop/Deployment/cart``."""
     workloads = list(dict.fromkeys(other.group or str(other) for other in others))
     unnamed = len(workloads) - LISTED
     named = ", ".join(workloads[:LISTED]) + (f" and {counted(unnamed, 'other workload')}" if unnamed > 0 else "")

@@ -22,10 +22,10 @@ from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 HOUR = timedelta(hours=1)
 
 LATE_START = timedelta(seconds=30)
-"""The tolerance for rate limits and cooldowns: the next fault may start up to this much early.
+"""The tolerance for rate limits and cooldowns: a fault is allowed if at most this much of the wait remains.
 
-A run injects its fault slightly after its scheduled time. Without this tolerance, `cooldown: 1h` would deny every other
-run of `every: 1h`.
+Faults start slightly after their scheduled time, so two hourly faults can be just under an hour apart. Without this
+tolerance, `cooldown: 1h` would deny every other run of a monkey with `every: 1h`.
 """
 
 LISTED = 5
@@ -47,8 +47,8 @@ class BudgetGuard(Value):
         tests: the limit on concurrent resilience tests. These tests are excluded from all other limits.
         week: the working week, for cooldowns that are measured in working days.
 
-    For the per-group limits, all ungrouped targets in one scope (such as a namespace) are treated as a single group. So
-    are all nodes.
+    For the per-group limits, targets that belong to no group count as one group per scope (such as a namespace).
+    Likewise, all nodes count as one group.
     """
 
     name: ClassVar[str] = "budget"
@@ -99,10 +99,10 @@ class BudgetGuard(Value):
 
 
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Suggest waiting until an active fault ends, if a limit in ``full`` has no suggested fix of its own.
+    """Yield the default advice for a denied fault, which is to wait until an active fault ends.
 
-    ``full`` holds the limits that have been reached. The advice also mentions raising the limits, unless one of them is
-    ``per_group`` or ``max_percent``.
+    ``full`` holds the limits that have been reached, and the advice covers those that have no specific fix. It also
+    suggests raising those limits, unless they include ``per_group`` or ``max_percent``.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -123,10 +123,10 @@ class Limits(Value):
         per_node: faults active at the same time on one node.
         per_zone: faults active at the same time in one zone.
         per_region: faults active at the same time in one region.
-        max_percent: the percentage of a group's members, rounded down, that may have an active fault, including the new
-            one. It also applies to other groups whose members the fault stops, such as the pods on a node, but each of
-            those groups may always lose one member.
-        max_percent_namespace: like ``max_percent``, but for a namespace. Its members are all the targets of the same
+        max_percent: the percentage of a group's pods or instances that may have an active fault, rounded down and
+            including the new fault. It also applies to indirectly affected groups, such as the workloads on a drained
+            node, but each of those may always lose one pod or instance.
+        max_percent_namespace: like ``max_percent``, but as a percentage of all the targets of the same
             kind that the monkey finds in the namespace.
         cooldown: the minimum time since the last fault in the group started.
     """
@@ -144,9 +144,9 @@ class Limits(Value):
     cooldown: Gap | None = None
 
     def since(self, now: datetime, week: WorkingWeek) -> Iterator[datetime]:
-        """Yield the start of the period in which past faults count, for each time-based limit that is set.
+        """Yield how far back each configured time-based limit looks, such as ``now`` minus an hour for ``per_hour``.
 
-        These limits are ``per_hour``, ``per_day`` and ``cooldown``.
+        The time-based limits are ``per_hour``, ``per_day`` and ``cooldown``.
         """
         if self.per_hour is not None:
             yield now - HOUR
@@ -174,8 +174,8 @@ class Count(NamedTuple):
 class BudgetCounter(Value):
     """Checks a proposed fault against each limit of one budget, either the fleet's or a monkey's.
 
-    ``spent`` holds the earlier faults that count against the budget. For a monkey's budget, ``whose`` is prepended to
-    limit names in messages, to distinguish them from the fleet's limits.
+    ``spent`` holds the earlier faults that count against the budget. ``whose`` is a prefix for limit names in messages:
+    it names the monkey that owns the budget, and is empty for the fleet's budget.
     """
 
     limits: Limits
@@ -226,9 +226,10 @@ class BudgetCounter(Value):
         return [attempt for attempt in self.spent if attempt.open]
 
     def _result(self, name: str, text: str, *, room: bool, fix: str = "", final: bool = False) -> Count:
-        """Build the result of checking the limit ``name``. Its message is ``text`` followed by the limit's name.
+        """Build the result of checking the limit ``name``, appending that name to the message ``text``.
 
-        Omit ``fix`` if the only remedy is to wait until an active fault ends.
+        ``room`` is True if the limit allows one more fault. ``fix`` is the advice to show if it does not; omit it if
+        the user can only wait for an active fault to end.
         """
         change = Fix("setting", fix, name) if fix and not room else None
         return Count(room, f"{text} ({self.whose}{name})", final, change, name, self._key(name))
@@ -261,8 +262,8 @@ class BudgetCounter(Value):
     def _count_place(self, kind: str, limit: int) -> Count:
         """Check the limit on active faults per node, zone or region, depending on ``kind``.
 
-        Taking zones as an example: a target that spans several zones is checked in the zone with the most faults, and
-        an active fault whose zone is unknown counts in every zone.
+        The count is conservative. If the target spans several zones, the zone with the most active faults is checked,
+        and a fault whose zone is unknown counts against every zone. The same goes for nodes and regions.
         """
         target, name = self.scene.fault.target, f"per_{kind}"
         places = places_of(target.facts).get(kind)
@@ -323,19 +324,22 @@ class BudgetCounter(Value):
 
     @property
     def _kind(self) -> str:
-        """The kind of object counted for percentage limits: ``pod`` for a whole workload, or else the target's kind."""
+        """The kind of object that percentage limits count.
+
+        This is the target's own kind, except that a whole workload, such as a Deployment, is counted in pods.
+        """
         target = self.scene.fault.target
         return "pod" if is_whole_group(target) else target.kind
 
     def _members(self, size: int, place: Place) -> str:
-        """Describe a number of members, for example ``3 pods in shop/Deployment/web`` or ``2 nodes``."""
+        """Format a number of targets for a message, as in ``3 pods in shop/Deployment/web`` or ``2 nodes``."""
         number = f"{size} {self._kind if size == 1 else plural(self._kind)}"
         return f"{number} {place}" if place.is_named else number
 
     def _share_fix(self, name: str, percent: int, size: int) -> Fix:
         """Suggest what to do when a percentage limit rounds down to zero faults, as 10% of 3 pods does.
 
-        The advice is to add members or, if the limit is 0%, to raise the limit.
+        The advice is to run more pods or instances. If the limit is 0%, the advice is to raise the limit instead.
         """
         if not percent:
             return Fix("setting", f"raise {name}: a limit of 0 allows no faults", name)
@@ -343,7 +347,7 @@ class BudgetCounter(Value):
         target, needed = self.scene.fault.target, -(-100 // percent)
         if name == "max_percent" and _has_group(target):
             return more_members(target.group, plural(self._kind), size, needed)
-        return Fix("other", f"at least {needed} {plural(self._kind)} are required for {name} to allow one fault")
+        return Fix("other", f"{name} allows no faults unless there are at least {needed} {plural(self._kind)}")
 
     def _count_stopped_members(self, percent: int) -> Iterator[Count]:
         """Check ``max_percent`` for each indirectly affected group, such as a workload with pods on a drained node."""
@@ -357,10 +361,10 @@ class BudgetCounter(Value):
         yield count._replace(fix=join_fixes([refusal.fix for refusal in refusals]))
 
     def _refuse(self, group: str, members: Mapping[str, Target], percent: int) -> Iterator[Refusal]:
-        """Yield a refusal if stopping ``members`` (keyed by ID) would exceed ``max_percent`` for their group.
+        """Yield a refusal if the fault would stop more of a group's pods or instances than ``max_percent`` allows.
 
-        Each group may always lose one member, unless the limit is 0%. Without this exception, a node that runs a pod of
-        a two-replica workload could never be drained.
+        ``members`` holds the ones that would be stopped, by ID. A group may always lose one, unless the limit is 0%.
+        Otherwise, a node that hosts a pod of a two-replica workload could never be drained.
         """
         scene, health = self.scene, (self.scene.group_health or {}).get(group)
         size = None if health is None or health.whole is None else health.wanted
@@ -375,10 +379,10 @@ class BudgetCounter(Value):
             spread = f"configure the fault to stop fewer {noun} at a time: max_percent allows {most} in {group}"
         fix = Fix("other", spread) if stopped > most else OTHERS_OPEN
         if size is None:
-            yield Refusal(f"this fault stops {stopped} {noun} of {group}, but the group's size is unknown", fix)
+            yield Refusal(f"this fault stops {stopped} {noun} in {group}, but the group's size is unknown", fix)
         else:
             open_faults = f", {_others(others)} active there" if others else ""
-            stops = f"this fault stops {stopped} of {size} {noun} of {group}"
+            stops = f"this fault stops {stopped} of {size} {noun} in {group}"
             yield Refusal(f"{stops}{open_faults}, and the limit of {percent}% allows only {most}", fix)
 
     def _count_namespace_share(self, percent: int) -> Count:
@@ -426,8 +430,8 @@ def late_start(period: timedelta) -> timedelta:
 def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
     """Return the earlier faults in ``spent`` that count against the target's group.
 
-    If the target has no group, return the faults on the target itself, on ``scene.peers``, and on other ungrouped
-    targets in the same scope (such as a namespace).
+    If the target belongs to no group, similar targets stand in for one. The result then covers the target itself, its
+    peers (``scene.peers``), and all ungrouped targets in the same scope, such as a namespace.
     """
     target = scene.fault.target
     if _has_group(target):
@@ -437,10 +441,10 @@ def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
 
 
 def _is_similar(target: Target, attempt: Attempt) -> bool:
-    """Return whether an earlier fault counts as being in the same group as ``target``, which has no real group.
+    """Return whether an earlier fault counts against the per-group limits of a node or an ungrouped target.
 
-    All ungrouped targets in one scope (such as a namespace) are treated as a group. So are all nodes, even those with
-    an owner. Only nodes have an empty scope, so comparing scopes is enough to recognize them.
+    For these limits, the ungrouped targets in one scope (such as a namespace) form one group. All nodes form another,
+    even if they have an owner. Only nodes have an empty scope, so comparing scopes is enough to recognize them.
     """
     return attempt.scope == target.scope and (target.kind == "node" or not attempt.group)
 
@@ -459,7 +463,10 @@ class Place(Value):
 
 
 def in_place(target: Target) -> Place:
-    """Return a phrase such as ``in shop/Deployment/web``, or ``among the nodes here`` if the target has no group."""
+    """Return the phrase that refers to the target's group in messages, such as ``in shop/Deployment/web``.
+
+    A target without a group gets a generic phrase, such as ``among the nodes here``.
+    """
     if _has_group(target):
         return Place(f"in {target.group}")
     return Place(f"among the {plural(target.kind)} here", is_named=False)
@@ -474,7 +481,10 @@ def _others(count: int) -> str:
 
 
 def _why_no_share_on_aws(scene: Scene, percent: int) -> str:
-    """Explain why ``max_percent`` does not apply to this AWS target's group, or return an empty string if it does."""
+    """Return the reason why an AWS fault is exempt from the ``max_percent`` limit on its target's group.
+
+    For example, a database failover affects only the primary. Return an empty string if the fault is not exempt.
+    """
     target = scene.fault.target
     if target.platform != "aws":
         return ""
@@ -491,9 +501,9 @@ def _has_group(target: Target) -> bool:
 
 
 def _stopped_groups(scene: Scene) -> Mapping[str, Mapping[str, Target]]:
-    """Return the other targets that the fault stops, such as the pods on a node, keyed by group and then by ID.
+    """Return the targets that the fault stops indirectly, such as the pods on a node, as ``{group: {ID: target}}``.
 
-    If the fault's target is itself a group, that group is left out.
+    If the fault targets a whole workload, that workload's own pods are left out.
     """
     groups: dict[str, dict[str, Target]] = {}
     if scene.group_health is not None:  # None means that the fault stops only its target

@@ -35,8 +35,8 @@ class RuleChecker(Value):
 class ConformityGuard(Value):
     """Deny faults on workloads that break a rule named in `safety.conformity`.
 
-    The fault is also denied if the workload, or other data that a rule needs, cannot be read. ``checkers`` holds one
-    checker per platform. Faults are allowed on workload kinds that the checker does not cover.
+    The fault is also denied if the workload, or other data that a rule needs, cannot be read. Kinds of workload that no
+    rule covers are not checked. ``checkers`` maps each platform's name to the object that checks its rules.
     """
 
     name: ClassVar[str] = "conformity"
@@ -44,7 +44,7 @@ class ConformityGuard(Value):
     checkers: Mapping[str, RuleChecker]
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the target's workload and the workloads of everything else that the fault harms."""
+        """Deny the fault if any workload that it affects, directly or indirectly, violates a required rule."""
         target = scene.fault.target
         checker = self.checkers.get(target.platform)
         harmed = [target, *(other for other in scene.blast_radius or () if is_harmed(other))]
@@ -66,7 +66,9 @@ class ConformityGuard(Value):
 
 
 def _problems(checker: RuleChecker, groups: Mapping[str, None]) -> Iterator[tuple[str, str]]:
-    """Yield each problem in these groups' workloads, with the command that fixes it.
+    """Check workloads against the conformity rules, and yield (description, fix command) for each problem.
+
+    The keys of ``groups`` name the workloads, as in ``shop/Deployment/web``.
 
     Raises:
         PlatformError: a workload could not be read.

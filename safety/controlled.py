@@ -29,7 +29,10 @@ class ControlledGuard(Value):
     differs: ClassVar[None] = None
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the pod's top-level owner. A static pod is owned by its node, which does not count as a controller."""
+        """Deny the fault if the target is a pod that has no owner, or whose top-level owner would not replace it.
+
+        Static pods are denied too: they are owned by their node, which is not a controller.
+        """
         target = scene.fault.target
         if target.kind != "pod":
             return NOT_A_POD

@@ -43,7 +43,7 @@ class HaltGuard(Value):
 
 
 def _namespace_halt(scene: Scene) -> Halt | None:
-    """Return a halt on any namespace that the fault harms, or None."""
+    """Check whether the fault would affect a halted namespace. Return the first such halt, or None."""
     if not scene.scope_halts:
         return None
     namespaces = {scene.fault.target.scope, *(other.scope for other in scene.blast_radius or () if is_harmed(other))}

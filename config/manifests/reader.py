@@ -27,7 +27,10 @@ TEMPLATE_HINT = (
 )
 PATCH_HINT = "if this file is a patch, check the rendered output: `kubectl kustomize FOLDER | simian conform -f -`"
 PARTS_OF_WORKLOADS = ("spec", "spec.selector", "spec.template")
-"""The fields that every complete workload has. If one is missing, the error suggests that the file may be a patch."""
+"""The fields that every workload manifest must have.
+
+A file that lacks one may be a kustomize patch, so the error message points out that possibility.
+"""
 
 MOST_VALUES = 1_000_000
 """The maximum number of values in a document, with aliases expanded."""
@@ -49,9 +52,10 @@ class Manifest(Value):
 
 
 class Manifests(Value):
-    """The result of reading manifest files: the valid objects, the errors, and the ``gaps``.
+    """The Kubernetes objects read from manifest files, along with any errors.
 
-    A gap describes input that could not be checked, such as a kustomize patch, and names a command that can check it.
+    ``gaps`` holds messages about input that could not be checked, such as kustomize patches. Each message tells the
+    user which command to run instead.
     """
 
     objects: Sequence[Manifest]

@@ -14,16 +14,16 @@ from simian_army.core.values import Value
 from simian_army.monkeys.conformity.rule import Problem, Rule
 
 MEMBER = "aws:autoscaling:groupName"
-"""The tag that AWS sets on the members of an Auto Scaling Group."""
+"""The tag that AWS sets on every instance in an Auto Scaling Group."""
 
 OPT_IN = "simian-army/chaos"
 
 GRACE = 300
-"""The minimum health check grace period to suggest, in seconds. If a group already has a longer one, it is kept."""
+"""The health check grace period, in seconds, to suggest for an Auto Scaling Group unless it has a longer one."""
 
 
 def check_group_zones(target: Target) -> Problem | None:
-    """Report a group whose instances are all in one zone."""
+    """Report an Auto Scaling Group whose instances are all in one zone."""
     zones = _texts(target, "AvailabilityZones")
     if len(zones) != 1:
         return None
@@ -35,7 +35,10 @@ def check_group_zones(target: Target) -> Problem | None:
 
 
 def check_balancer_zones(target: Target) -> Problem | None:
-    """Report a group that uses a zone in which its load balancer is disabled, so instances there get no traffic."""
+    """Report an Auto Scaling Group that uses a zone where its load balancer is not enabled.
+
+    Instances in that zone receive no traffic.
+    """
     balancer = _texts(target, "balancerZones")
     without = sorted(set(_texts(target, "AvailabilityZones")) - set(balancer))
     if not balancer or not without:
@@ -51,7 +54,7 @@ def check_balancer_zones(target: Target) -> Problem | None:
 
 
 def check_launches(target: Target) -> Problem | None:
-    """Report a group whose Launch process is suspended, unless a Simian Army fault suspended it."""
+    """Report an Auto Scaling Group whose Launch process is suspended, unless a Simian Army fault suspended it."""
     suspended = _texts(target, "suspended")
     if "Launch" not in suspended or HELD in target.labels:
         return None
@@ -62,7 +65,7 @@ def check_launches(target: Target) -> Problem | None:
 
 
 def check_group_health(target: Target) -> Problem | None:
-    """Report a group that ignores the health checks of its load balancer."""
+    """Report an Auto Scaling Group that ignores its load balancer's health checks."""
     checks = str(target.facts.get("HealthCheckType") or "").split(",")
     if not _texts(target, "TargetGroupARNs") or "ELB" in checks:
         return None
@@ -117,7 +120,10 @@ class ExpectedInstance(Value):
     security_groups: tuple[str, ...] = ()
 
     def check_age(self, target: Target) -> Problem | None:
-        """Report an instance older than `max_age` days, because after so long a replacement might fail to start."""
+        """Report an instance older than `max_age` days.
+
+        The setup that launched it may no longer work, so a replacement might fail to start.
+        """
         age = target.facts.get("ageDays")
         if not self.max_age or not isinstance(age, int) or age <= self.max_age:
             return None
@@ -197,7 +203,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         group(
             "asg-launches",
             "error",
-            "Lost instances are not replaced.",
+            "The group's Launch process is suspended, so lost instances are not replaced.",
             check_launches,
             facts=("suspended",),
         ),
@@ -271,7 +277,10 @@ def check_stop_condition(target: Target) -> Problem | None:
 
 
 def check_template_targets(target: Target) -> Problem | None:
-    """Report an opted-in FIS experiment template whose targets neither list ARNs nor filter by the opt-in tag."""
+    """Report an opted-in FIS experiment template that could select resources that have not opted in.
+
+    To comply, each of the template's targets must either list ARNs or filter by the opt-in tag.
+    """
     names = target.facts.get("unbounded")
     if not names or "enabled" not in (target.labels.get(OPT_IN), target.labels.get(f"{OPT_IN}.fis")):
         return None

@@ -13,7 +13,7 @@ _ENABLED = "AvailabilityZoneImpairmentPolicy.ZonalShiftEnabled"
 
 
 def check_spread(target: Target) -> Problem | None:
-    """Report a group that has more than half of its instances in one of its zones."""
+    """Report a multi-zone Auto Scaling Group that has more than half of its instances in a single zone."""
     zones = _listed(target, "AvailabilityZones")
     members = [each for each in _listed(target, "Instances") if isinstance(each, dict)]
     counts = Counter(str(each.get("AvailabilityZone")) for each in members if each.get("LifecycleState") == "InService")

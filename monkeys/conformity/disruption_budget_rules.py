@@ -11,7 +11,7 @@ from simian_army.monkeys.conformity.remedies import patch
 from simian_army.monkeys.conformity.rule import REPLICAS, Problem, Rule, replicas_of
 
 BLOCKED_DRAIN = "blocked-drain"
-"""The name of the rule that reports budgets that allow no evictions."""
+"""The name of the rule that reports a PodDisruptionBudget that blocks node drains by allowing no evictions."""
 
 POD_QUERY = "selects"
 """The key in ``Target.facts`` that holds the label selector for a workload's pods."""
@@ -32,7 +32,7 @@ def check_budget(target: Target) -> Problem | None:
 
 
 def check_drain(target: Target) -> Problem | None:
-    """Report budgets that allow no eviction even when all pods are healthy, and overlapping budgets."""
+    """Report PodDisruptionBudgets that select the same pods, or allow no eviction even if all pods are healthy."""
     budgets = budget_status_of(target.facts) or []
     if len(budgets) > 1:
         return _several_budgets(target, budgets)
@@ -64,7 +64,9 @@ def _blocking_budget(target: Target, budget: BudgetStatus) -> Problem:
 
 
 def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem:
-    """Report overlapping budgets, and suggest deleting all but the one that selects the most pods.
+    """Report that several PodDisruptionBudgets select the same pods.
+
+    The suggested fix keeps the budget that selects the most pods, and deletes the others.
 
     The delete command is omitted if it would remove a budget that may also protect other workloads.
     """

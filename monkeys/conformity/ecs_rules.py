@@ -40,7 +40,7 @@ def check_zones(target: Target) -> Problem | None:
 
 
 def check_launches(target: Target) -> Problem | None:
-    """Report a service whose newest deployment has failed."""
+    """Report an ECS service whose latest deployment has failed."""
     if not target.facts.get("failedDeployment"):
         return None
     return Problem("the service's last deployment failed, so lost tasks are not replaced; deploy a working revision")

@@ -25,7 +25,10 @@ MARK = "simian-army/exempt"
 PREFIX = f"{MARK}."
 ANNOTATIONS = "metadata.annotations"
 TEMPLATE_ANNOTATIONS = "spec.template.metadata.annotations"
-"""The keys in ``Target.facts`` for a workload's own annotations (``ANNOTATIONS``) and its pod template's."""
+"""The key in ``Target.facts`` that holds the annotations of a workload's pod template.
+
+The workload's own annotations are under ``ANNOTATIONS``.
+"""
 
 EXEMPTION = "exemption"
 """The rule name used for findings about invalid exemptions."""
@@ -91,7 +94,7 @@ def _on_pods(target: Target, own: Collection[str]) -> Iterator[Problem]:
     for key in sorted(filter(_is_exemption, _texts(target.facts.get(TEMPLATE_ANNOTATIONS)))):
         if key not in own:
             yield Problem(
-                f"{maybe_quoted(key)} has no effect on the pod template; set it on the {target.kind} itself, under "
+                f"{maybe_quoted(key)} is ignored in the pod template; set it on the {target.kind} itself, under "
                 f"{ANNOTATIONS}",
                 parts=(f"{TEMPLATE_ANNOTATIONS}.{key}",),
             )
@@ -163,7 +166,9 @@ def _with_scope(pattern: str) -> str:
 
 
 def _parse(key: str, text: str, rules: Collection[str]) -> Exemption:
-    """Parse a ``simian-army/exempt.RULE`` value of the form ``REASON, until 2027-03-31``.
+    """Parse an exemption from an annotation or tag.
+
+    ``key`` has the form ``simian-army/exempt.RULE``, and ``text`` has the form ``REASON, until 2027-03-31``.
 
     Raises:
         ValueError: the rule is unknown, or the rule, reason or date is missing or invalid.

@@ -22,7 +22,10 @@ The last three recovery times are compared with the median of the earlier ones, 
 """
 
 SLOWER, SECONDS = 1.5, 5.0
-"""A recovery counts as slow if it takes at least 1.5 times the earlier median, and at least 5 seconds more."""
+"""The thresholds for a slow recovery, relative to the median of the workload's earlier recovery times.
+
+A recovery is slow if it takes at least 1.5 times the median, and also exceeds the median by at least 5 seconds.
+"""
 
 
 def check_last_fault(target: Target) -> Problem | None:
@@ -84,7 +87,7 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         clean = next((fault for fault in history.faults if fault.outcome == "clean"), None)
         if clean and clean.days < untested_days:
             return None
-        last = f"last passed: {describe_fault(clean)}" if clean else f"none passed in {HISTORY_DAYS} days of history"
+        last = f"last passed: {describe_fault(clean)}" if clean else f"no pass on record in {HISTORY_DAYS} days"
         return Problem(
             f"the workload has opted in to faults, but has not passed a test in {untested_days} days ({last}); "
             "inject a fault to test the workload",

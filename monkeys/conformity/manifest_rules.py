@@ -69,7 +69,7 @@ def check_readiness(target: Target) -> Problem | None:
 
 
 def check_liveness(target: Target) -> Problem | None:
-    """Report liveness probes that run the same check as the readiness probe and fail just as soon, or sooner.
+    """Report a liveness probe that runs the same check as the readiness probe and fails at least as quickly.
 
     Kubernetes recommends using the same endpoint with a higher failureThreshold, so that a pod is taken out of service
     before it is restarted.
@@ -239,6 +239,6 @@ def _name(container: Mapping[str, Any]) -> str:
 
 
 def _reserved(resources: object) -> set[str]:
-    """Return the names of the resources that have a request or a limit."""
+    """Return the resource names, such as ``cpu``, for which a ``resources`` block sets a request or a limit."""
     parts = [resources.get(part) for part in ("requests", "limits")] if isinstance(resources, Mapping) else []
     return {name for part in parts if isinstance(part, Mapping) for name, amount in part.items() if amount is not None}

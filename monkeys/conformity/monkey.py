@@ -102,7 +102,10 @@ class ConformityMonkey:
         return self.needs_on("kubernetes")
 
     def needs_on(self, platform: str) -> Needs:
-        """Return the kinds of object that a platform's rules check, and the ``Target.facts`` entries that they read."""
+        """Describe the data that must be fetched from ``platform`` to check the rules.
+
+        The result names the kinds of object to list, and the ``Target.facts`` entries to fill in.
+        """
         rules = [rule for rule in self.rules if rule.platform == platform and (self._are_named or not rule.for_kind)]
         kinds = dict.fromkeys(kind for rule in rules for kind in rule.kinds)
         facts = dict.fromkeys(fact for rule in rules for fact in (*rule.facts, *([HISTORY] if rule.survives else [])))
@@ -110,10 +113,10 @@ class ConformityMonkey:
         return Needs(kinds=tuple(kinds), facts=(*facts, *more, TODAY) if kinds else ())
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-        """Return the kinds of object that must be listed for the optional rules.
+        """Return the kinds of object to fetch from ``platform`` for the optional rules that are enabled.
 
-        An optional rule is checked only if the user selected it by name, or if its ``for_kind`` is in ``affected``.
-        ``affected`` holds the kinds of target that the fleet injects faults into.
+        An optional rule is enabled if the user selected it by name, or if the fleet injects faults into the kind of
+        target that the rule is for (``Rule.for_kind``). ``affected`` lists the kinds that receive faults.
         """
         rules = [rule for rule in self.rules if rule.platform == platform and rule.for_kind]
         used = [rule for rule in rules if self._are_named or rule.for_kind in affected]
@@ -134,12 +137,12 @@ class ConformityMonkey:
     def as_requirement(
         self, selecting: Callable[[Target], Sequence[object]]
     ) -> Callable[[Sequence[Target]], list[Finding]]:
-        """Return the function with which the ``conformity`` guard checks targets before a fault.
+        """Return a function that checks targets against this monkey's rules, for use by the ``conformity`` guard.
 
-        The rules become fail-closed: if the data for a rule cannot be read, the target violates the rule.
+        This also makes the rules fail closed: if the data for a rule cannot be read, that counts as a violation.
 
-        ``selecting`` returns the configured monkeys that select a given target, so that the exemptions configured for
-        those monkeys can be applied too.
+        ``selecting(target)`` must return the configured monkeys that select the target. Their exemptions are applied to
+        the findings too.
         """
         self.rules = tuple(map(strict, self.rules))
         required = {rule.name for rule in self.rules}

@@ -62,7 +62,11 @@ class Spread(Value):
 
 
 def _spread(facts: Json, place: str) -> Spread | None:
-    """Return the spread of the pods, or None if it is unknown or there is only one pod, node or zone."""
+    """Return how a workload's ready pods are distributed over nodes or zones, depending on ``place``.
+
+    Return None if the placement is unknown, or if there is nothing to spread: fewer than two pods are ready, or only
+    one node or zone is available.
+    """
     placement = placement_of(facts)
     if placement is None:
         return None
@@ -81,11 +85,11 @@ def _check_one(target: Target, place: str) -> Problem | None:
 
 
 def _check_loss(target: Target, place: str) -> Problem | None:
-    """Report a workload that would have too few ready pods after losing the node or zone that runs the most of them.
+    """Report a workload that would have too few ready pods if the node or zone with the most pods failed.
 
-    The minimum is ``safety.quorum.keep``. If the pods are spread unevenly, the limits of disruption budgets and
-    autoscalers apply too. For evenly spread pods, those limits would cause false positives: a budget may only be meant
-    to pace evictions, and an autoscaler at its minimum never has spare pods.
+    At least ``safety.quorum.keep`` pods must remain. If the pods are spread unevenly, the minimums of the workload's
+    PodDisruptionBudget and autoscaler must be met too. They are ignored for evenly spread pods, to avoid false
+    positives: a budget may exist only to pace evictions, and an autoscaler at its minimum never has spare pods.
     """
     spread, limits = _spread(target.facts, place), limits_of(target.facts)
     if spread is None or limits is None:

@@ -55,8 +55,8 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
 def command_for(target: Target, history: History, *kinds: str) -> str:
     """Return a command that the user can run to inject one of the given fault kinds into the target.
 
-    If ``history`` has no such command, return a `simian suggest` command instead. `simian suggest` does not support
-    DaemonSets, so for those the fallback is an empty string.
+    The command is looked up in ``history.commands``. If none is found, fall back to `simian suggest`, or to an empty
+    string for a DaemonSet, which `simian suggest` does not support.
     """
     suggest = simian("suggest {}", f"{target.scope}/{target.name}") if target.kind in WORKLOADS else ""
     return next((history.commands[kind] for kind in kinds if kind in history.commands), suggest)
@@ -70,7 +70,10 @@ def describe_fault(fault: PastFault) -> str:
 
 
 def _is_spread(rule: Rule, target: Target) -> bool:
-    """Return whether some pods would remain after the loss of one pod, node or zone, whichever the rule covers."""
+    """Return whether the workload would have any pods left after the failure that ``rule`` protects against.
+
+    That failure is the loss of one pod, node or zone, as given by ``rule.survives``.
+    """
     if rule.survives == POD:
         return (replicas_of(target) or 0) > 1
     placement = placement_of(target.facts)

@@ -41,7 +41,9 @@ class Problem(Value):
 
 
 class Rule(Value):
-    """A conformity rule. ``check`` returns a target's problem, or None if the target complies or data is missing.
+    """A conformity rule, such as "containers must have a readiness probe".
+
+    ``check`` takes a target and returns a ``Problem``, or None if the target complies or data is missing.
 
     - ``severity``: ``info``, ``warning`` or ``error``.
     - ``reason``: one sentence that explains why the rule matters; shown in reports.

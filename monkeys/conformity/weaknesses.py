@@ -1,4 +1,7 @@
-"""Convert the weaknesses detected by resilience tests to conformity findings, so that exemptions apply to them."""
+"""Apply exemptions to the weaknesses that resilience tests detect.
+
+Each weakness is treated as a conformity finding, so users exempt a workload from it in the same way as from a rule.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,10 @@ WEAKNESSES = tuple(map(str, WeaknessId))
 
 
 def with_exemptions(finding: Finding, configured: Iterable[Json], today: date) -> Finding:
-    """Apply the exemptions from ``resilience.exemptions`` and from the target's annotations to a finding."""
+    """Return the finding, with its state set to ``exempt`` if an unexpired exemption covers it.
+
+    Exemptions come from the target's annotations and from ``configured``, the ``resilience.exemptions`` setting.
+    """
     target = replace(finding.target, facts={**finding.target.facts, TODAY: today.isoformat()})
     exemptions = (*exemptions_of_configuration(tuple(configured), WEAKNESSES), *exemptions_on(target, WEAKNESSES)[0])
     return apply_exemptions(replace(finding, target=target), exemptions)
@@ -29,7 +35,10 @@ def with_exemptions(finding: Finding, configured: Iterable[Json], today: date) -
 def exempt_weaknesses(
     workload: Target, annotations: Json, configured: Iterable[Json], today: date
 ) -> Mapping[str, str]:
-    """Return the resilience test weaknesses that the workload is exempt from, as ``{name: exemption message}``."""
+    """Return the workload's current exemptions from resilience test findings.
+
+    The result maps the name of each accepted weakness to a message that describes the exemption.
+    """
     target = replace(workload, facts={ANNOTATIONS: annotations})
     findings = (
         with_exemptions(Finding(RESILIENCE, target, name, "error", ""), configured, today) for name in WEAKNESSES

@@ -54,9 +54,10 @@ class ConfigMapSource(Value):
 
 
 class NamespaceSource(Value):
-    """Halts faults that would harm any namespace annotated with ``simian-army/halt``, whatever the value.
+    """A halt source that reads the ``simian-army/halt`` annotation on namespaces.
 
-    ``every`` is the poll interval in seconds.
+    While a namespace has this annotation, with any value, no fault may affect it. ``every`` is the poll interval in
+    seconds.
     """
 
     port: HaltAnnotations

@@ -95,7 +95,10 @@ class HaltReader(Struct):
             self._begin(state, scopes, watched=True)
 
     def new_events(self) -> Sequence[AuditEvent]:
-        """Return an audit event for each halt that was set or lifted by file or annotation since the last call."""
+        """Return an audit event for each halt that was set or lifted since the last call.
+
+        This covers only the halt file and halt annotations, because other halts are already recorded in the ledger.
+        """
         if self.recorder is None:
             return ()
         self.recorder.remember()
@@ -162,10 +165,10 @@ class HaltReader(Struct):
 
 
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
-    """Return the scopes to read from one halt source, when a caller asks about ``scopes`` on ``platform``.
+    """Return the scopes to read from one halt source, to find out whether ``scopes`` (namespaces) are halted.
 
-    A fleet-wide source is always read, with the scopes ``FLEET``. A per-namespace source is read only if it belongs to
-    ``platform``; otherwise the result is empty.
+    A fleet-wide source is always relevant, so the result is ``FLEET``. For a per-namespace source, the result is
+    ``scopes`` if the source belongs to ``platform``, and empty otherwise.
     """
     if not state.source.platform:
         return FLEET
@@ -177,14 +180,18 @@ def _halts_in(reading: SourceReading, scopes: frozenset[str]) -> list[Halt]:
 
 
 def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:
-    """Combine the halts into one state. A known fleet-wide halt takes precedence over an unreadable source."""
+    """Combine the halts from all sources into one ``HaltState``.
+
+    ``unknown`` holds the halts that are assumed because a source is unreadable. One of those is reported only if there
+    is no actual fleet-wide halt.
+    """
     fleet = [halt for halt in halts if not halt.scope]
     first = next(iter([*fleet, *unknown]), None)
     return HaltState(first, tuple(halt for halt in halts if halt.scope))
 
 
 class TimeLeft(Struct):
-    """A callable that returns how many more seconds this process may keep making changes.
+    """A callable that returns how many more seconds this process is allowed to modify cluster or cloud resources.
 
     Platforms call it during changes that take several API requests. The result is the time left on the leader lease, or
     zero during a halt, a shutdown or a blackout.

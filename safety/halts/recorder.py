@@ -1,4 +1,4 @@
-"""Create one ledger event each time a halt is set or lifted outside the ledger, such as in a file or a ConfigMap."""
+"""Keep an audit trail of the halt file and halt annotations: one ledger event whenever a halt is set or lifted."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ Details: TypeAlias = tuple[str, str, str]
 class HaltRecorder(Struct):
     """Creates HALTED and RESUMED ledger events for halts that are set with a file or an annotation.
 
-    The events record the halt's source, author and reason. They are only an audit trail, and halt nothing themselves.
-    Unlike the HALTED events that do halt the fleet, they have a ``name`` field in their data.
+    The events record the halt's source, author and reason. They are only an audit trail: unlike the HALTED event that
+    `simian halt` writes, they do not halt the fleet. A ``name`` field in their data tells the two apart.
 
     Each event's key includes the source and the time, so a halt is recorded once even if several processes see it.
     """

@@ -18,7 +18,7 @@ from simian_army.core.values import Value
 
 
 class LedgerSource(Value):
-    """Halts the fleet while the ledger's last HALTED event is not followed by a RESUMED event."""
+    """A halt source backed by the ledger. A HALTED event halts the fleet until a RESUMED event follows."""
 
     ledger: Ledger
     event_factory: EventFactory
@@ -71,9 +71,9 @@ class HaltSource(Protocol):
     def every(self) -> float: ...
 
     def read(self, scopes: Collection[str] | None) -> Mapping[str, Halt]:
-        """Return the halts in ``scopes``, keyed by scope. The fleet's scope is ``""``.
+        """Return the halts that are set on the given scopes (namespaces), or on any scope if ``scopes`` is None.
 
-        If ``scopes`` is None, return the halts in all scopes.
+        The result is keyed by scope. A fleet-wide halt has the key ``""``.
 
         Raises:
             SimianError: the source cannot be read. Callers treat any other exception the same way.

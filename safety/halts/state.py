@@ -12,17 +12,21 @@ from simian_army.core.model import Halt
 from simian_army.safety.halts.sources import HaltSource
 
 TIMEOUT = 5.0
-"""Seconds after which an unresponsive source counts as unreadable."""
+"""How many seconds to wait for a halt source to respond before treating it as unreadable."""
 INTEREST = 10.0
-"""How long, in seconds, a namespace is still polled for halts after a caller last requested its state."""
+"""Stop polling a namespace for halts once no caller has asked about it for this many seconds."""
 FLEET = frozenset({""})
-"""The scopes to read from a fleet-wide halt source. The empty string represents the whole fleet."""
+"""The ``scopes`` argument for reading a fleet-wide halt source.
+
+A scope is normally a namespace, but the empty string stands for the whole fleet.
+"""
 
 
 class SourceReading(Struct):
-    """One read of a halt source, started at ``begun`` (monotonic seconds).
+    """A single attempt to read a halt source, and its result.
 
-    If ``scopes`` is None, all scopes are read.
+    ``scopes`` holds the namespaces to check, or None for all of them. ``begun`` is the start time, in seconds on the
+    monotonic clock.
     """
 
     source: HaltSource
@@ -48,7 +52,9 @@ class SourceReading(Struct):
 
 
 class SourceState(Struct):
-    """The cached state of one source. Times are in monotonic seconds. Modify it only under the ``HaltReader`` lock.
+    """The cached halts and polling state of one halt source. Hold the ``HaltReader`` lock while modifying it.
+
+    A scope is a namespace or the whole fleet. Times are in seconds on the monotonic clock.
 
     - ``read``: when the latest read of each scope started.
     - ``interest``: when each scope was last requested.
@@ -93,7 +99,10 @@ class SourceState(Struct):
         return frozenset({*self.read, *self.found}) if reading.scopes is None else reading.scopes
 
     def due(self, now: float) -> frozenset[str]:
-        """Return the scopes to poll now. The result is empty if no poll is due or no scope was requested recently."""
+        """Return the scopes (namespaces, or the whole fleet) that are due to be polled for halts.
+
+        A namespace is polled only if a caller has asked about it recently.
+        """
         if self.under_way or now < self.next_look:
             return frozenset()
         if not self.source.platform:
