@@ -90,7 +90,10 @@ class AgentExecutor(Value):
             raise PlatformError(f"the run did not start: {error}")
 
     def inject_approved(self) -> None:
-        """Only check that an agent is still running, because the agent injects approved faults on its own."""
+        """Check that an agent is still running.
+
+        There is nothing to inject here, because the agent injects each fault itself once the fault is approved.
+        """
         self.watch.check()
 
     def revert(self, runs: list[str], why: Reason) -> list[str]:

@@ -54,10 +54,10 @@ class Follower(Struct):
             yield event
 
     def waiting(self, now: datetime) -> tuple[Wait | None, str, str]:
-        """Return what the game day is waiting for and what comes next, as ``(wait, long_text, short_text)``.
+        """Return the data for the game day's countdown display, as ``(wait, long_text, short_text)``.
 
-        ``wait`` is None if the game day is not waiting, or is waiting for a person. Both texts describe what comes
-        next.
+        ``wait`` is what the game day is waiting for, such as the end of a pause. It is None if the game day is not
+        waiting, or is waiting for a user. The texts are a long and a short description of what happens next.
         """
         day = self.day
         if day.wait and day.next_step:

@@ -1,6 +1,7 @@
 """Find the halts (emergency stops) that affect a game day.
 
-Only the ledger has to be read, because the leader agent records every halt there, wherever the halt was set.
+Reading the ledger is enough, because the leader agent records every halt there, even one that was set elsewhere, such
+as in a ConfigMap.
 """
 
 from __future__ import annotations

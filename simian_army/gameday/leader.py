@@ -39,10 +39,10 @@ class DayOptions(Value):
 
     - ``from_step``: the first step to run. If None, resume an interrupted game day if there is one, or start at step 1.
     - ``restart``: whether to abandon an interrupted game day.
-    - ``patience``: how long to wait each time a person must respond. None if the game day is unattended, in which case
-      a halt ends it.
-    - ``stopped_by``: who is recorded as having stopped the game day if the ``stop`` event is set without a stop
-      command. If empty, the stop is attributed to a shutdown.
+    - ``patience``: how long to wait for a user to confirm the next step. None if the game day is unattended, in which
+      case a halt ends it.
+    - ``stopped_by``: the user to record if the game day is stopped through its ``stop`` event (as with Ctrl-C) rather
+      than by a stop command. If this is empty, the stop is attributed to a shutdown.
     - ``on_begin``: a callback that receives the game day's ID.
     """
 
@@ -57,8 +57,8 @@ class DayOptions(Value):
 class RunnerDependencies(Value):
     """The factories that create a game day's step executor and steady-state monitors.
 
-    ``not_reverted`` returns the number of faults that are still active at the end. It is called after the context
-    manager that provided this object has exited.
+    ``not_reverted`` returns the number of faults that are still active at the end. A context manager provides this
+    object, and ``not_reverted`` is called after that context has exited.
     """
 
     executor: Callable[[GameDayLog], StepExecutor]
@@ -140,7 +140,7 @@ def _refuse_to_ask_nobody(plan: GameDayPlan, first: int) -> None:
     if asking:
         raise UsageError(
             f"step {asking[0]} of {plan.file} has `pause: ask`, which requires a terminal or a non-zero --wait. "
-            f"Nothing was started. Add --wait 10m to wait up to 10 minutes for `{simian('day continue')}` from "
+            f"Nothing was started. Add --wait 10m to give yourself 10 minutes to run `{simian('day continue')}` from "
             "another terminal"
         )
 
@@ -187,7 +187,7 @@ def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -
     """Raise an error if another process is running this game day, or finished it while this process was starting."""
     is_led = bool(day.result) or locks.is_kept(day)
     if is_led and not day.result and _begins_anew(day, options):
-        there = f"{day.leader} is still running {day.id} from this file"
+        there = f"{day.leader} is still running this file as game day {day.id}"
         raise UsageError(
             f"{there}: stop it with `{simian('day stop {}', day.id)}`, or omit --restart and --from to watch it"
         )

@@ -1,4 +1,7 @@
-"""Liveness locks for a game day's leader: a file lock, plus an advisory lock for a PostgreSQL ledger."""
+"""Locks that let other processes check whether the process running a game day is still alive.
+
+That process holds a file lock. If the ledger is in PostgreSQL, it also holds an advisory lock there.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +83,10 @@ class DayLocks(Value):
 
 
 class _Renewal(Value):
-    """Renews a lock, and reacquires it after a server restart."""
+    """A periodic task that renews a game day's PostgreSQL lock.
+
+    If the lock was lost, for example because the database server restarted, the task acquires it again.
+    """
 
     lock: LeaseStore
 

@@ -94,7 +94,7 @@ class GameDayLog(Value):
         return [day for day in days if (day.digest, day.dry_run) == (plan.digest, self.dry_run)]
 
     def unfinished(self, plan: GameDayPlan) -> GameDayProgress | None:
-        """Return the latest unfinished game day of this plan's file; None if there is none.
+        """Return the latest unfinished game day that was started from the same file as ``plan``, or None.
 
         Raises:
             LedgerError: the ledger cannot be read.

@@ -1,4 +1,4 @@
-"""List unfinished game days, and whether each one's leader is still running."""
+"""List unfinished game days, and check whether the process that runs each one is still alive."""
 
 from __future__ import annotations
 
@@ -55,7 +55,10 @@ class OpenDay(Value):
 
 
 def open_days(ledger: Ledger, now: datetime, locks: DayLocks) -> Iterator[OpenDay]:
-    """Yield the running game days, and any recently interrupted ones whose file has not been run again since."""
+    """Yield the game days that are running or were recently interrupted.
+
+    An interrupted game day is left out if a newer one has been started from the same file.
+    """
     events = list(ledger.query(phase=Phase.GAMEDAY, since=now - LONGEST))
     days = read_progress(events)
     latest = {day.file: day.id for day in days}
@@ -78,7 +81,10 @@ def how_to_go_on(day: GameDayProgress) -> str:
 
 
 def resume_command(day: GameDayProgress) -> str:
-    """Return the command that resumes an interrupted game day; empty for a dry run or a GameDay object."""
+    """Return the command that resumes an interrupted game day.
+
+    Return an empty string if the game day is a dry run or was started by a GameDay object.
+    """
     return "" if day.key or day.dry_run else simian("gameday {}", day.file)
 
 

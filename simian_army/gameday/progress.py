@@ -29,7 +29,10 @@ from simian_army.results.game_days import DONE, SKIPPED
 
 DAY_STARTED, STEP_STARTED, ALL_INJECTED, STEP_ENDED, DAY_ENDED = "begun", "step", "fired", "ended", "over"
 WAITS, ORDERED, NOTED = "waits", "order", "note"
-"""The game day event types, as stored in the ledger. Resuming a game day records ``DAY_STARTED`` again."""
+"""The types of ledger event that a game day records.
+
+There is no separate type for resuming an interrupted game day: ``DAY_STARTED`` is recorded a second time instead.
+"""
 
 PAUSE, GO_ON, SKIP, REPEAT, STOP = ORDERS = ("pause", "go-on", "skip", "repeat", "stop")
 """The commands that a game day accepts."""
@@ -65,8 +68,10 @@ class Order(Value):
 class StepProgress(Struct):
     """The progress of one game day step. ``state`` is empty until the step ends.
 
-    - ``runs``: the step's run IDs. There are several if it restarted after a crash, and the last decides the result.
-    - ``is_due``: True if the step ended without a result, for example after a halt, and a user can have it run again.
+    - ``runs``: the step's run IDs. A step that restarted after a crash has several runs, and the last one decides the
+      result.
+    - ``is_due``: True if the step ended without a result, for example after a halt, and will run again if a user
+      continues the game day.
     - ``other_tries``: finished attempts that no longer count, because a user asked to repeat the step.
     - ``row``: the ledger row of the command that started this attempt, or 0 for the first attempt.
     - ``halts``: the namespaces in which a halt ended or blocked the step's faults. An empty name means the whole fleet.
@@ -111,7 +116,8 @@ class GameDayProgress(Struct):
     - ``current``: the step that started last. ``wait``: why the next one has not started.
     - ``held_because``: why the next step is waiting for a command even though the plan does not require one.
     - ``is_released``: True once a user has allowed the waiting step to start.
-    - ``turn``: a state version, used to detect stale commands. It is the ledger row of the last relevant state change.
+    - ``turn``: the ledger row of the last relevant state change. Like a ``resourceVersion``, it is used to reject
+      commands that are based on an outdated state.
     - ``led_since``: the ledger row at which the leader took over.
     - ``released_at``: the ledger row at which a person last allowed the game day to proceed.
     """
@@ -311,7 +317,10 @@ def _keep_pass(day: GameDayProgress, number: int) -> bool:
 
 
 def _obey(day: GameDayProgress, event: AuditEvent) -> None:
-    """Apply a command, which `control.py` has already validated."""
+    """Update the game day's progress for a user's command, such as pause or skip.
+
+    `control.py` validated the command before recording it.
+    """
     order = order_of(event)
     day.orders.append(order)
     day.turn = row = order.row

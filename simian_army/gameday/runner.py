@@ -16,7 +16,7 @@ from simian_army.results.model import REFUSED, STUCK
 class GameDayRunner(Struct):
     """Runs one game day and records its progress in the ledger.
 
-    ``patience`` is how long to wait each time a person must respond.
+    ``patience`` is how long to wait for a user to confirm the next step.
     """
 
     steps: RunningSteps

@@ -49,7 +49,10 @@ Ending: TypeAlias = tuple[str, str]
 """The state in which a step or a game day ends, and the reason."""
 
 SteadyStates: TypeAlias = Callable[[str, int], SteadyStateMonitor | None]
-"""A factory that takes a game day ID and a step number (or `DAY`), and returns a steady-state monitor or None."""
+"""A function that creates the steady-state monitor for a step, or returns None if there is nothing to monitor.
+
+Its arguments are the game day's ID and the step number, which is `DAY` for the game day as a whole.
+"""
 
 
 class StepExecutor(Protocol):
@@ -81,8 +84,8 @@ class RunningSteps(Struct):
 
     - ``day`` and ``halts`` are as of the last ``refresh``, which read the ledger up to row ``_read``.
     - ``is_attended``: a person can decide what to do after a halt, so a halt does not end the game day.
-    - ``stopped_by``: who is recorded as having stopped the game day (for example, the user at a terminal) if the
-      ``stop`` event is set without a stop command. If empty, the stop is attributed to a shutdown.
+    - ``stopped_by``: the user to record if the game day is stopped through its ``stop`` event (as with Ctrl-C) rather
+      than by a stop command. If this is empty, the stop is attributed to a shutdown.
     - ``running``: the steps that have started and not ended. There are several if steps overlap.
     - ``monitors``: the active steady-state monitors. ``broken``: why a steady state was violated.
     """
@@ -103,7 +106,9 @@ class RunningSteps(Struct):
     _read: int = 0
 
     def refresh(self) -> GameDayProgress:
-        """Read new commands, halts and agent runs from the ledger.
+        """Reload the game day's progress from the ledger, and return it.
+
+        This picks up new user commands, halts, and any runs that an agent has started for the steps.
 
         Raises:
             AlreadyLed: another process has taken over the game day.
@@ -132,7 +137,10 @@ class RunningSteps(Struct):
         return STOPPED, f"the game day was stopped {when}, because the process running it is shutting down"
 
     def start(self, number: int) -> Ending | None:
-        """Start a step, unless a new command arrives first."""
+        """Start a step, unless a user's command, such as pause or skip, has to be handled first.
+
+        Return the game day's final state and the reason if it cannot continue, and None otherwise.
+        """
         try:
             if problem := self.begin_steady_state(number):
                 return self._end(number, *problem)
@@ -164,7 +172,7 @@ class RunningSteps(Struct):
             self.running.append(number)
             return None
         if left := self.revert("the step is restarting", progress):
-            why = f"Run {', '.join(left)} could not be reverted; see `{simian('status')}`."
+            why = f"The step's faults could not be reverted (runs: {', '.join(left)}); see `{simian('status')}`."
             self.log.end_step(self.day, number, NOT_STARTED, why)
             return NOT_STARTED, f"step {number} did not go as expected. {why}"
         if self.is_attended and (self.day.held_because or self.halts.since(self.day.released_at)):
@@ -226,11 +234,14 @@ class RunningSteps(Struct):
         return record
 
     def day_requests(self) -> list[RequestTotals]:
-        """Return the counts of the requests that were sent to check the steady states in the game day's file."""
+        """Return the request totals of the steady-state probes that are defined in the game day's file."""
         return read_record(self.log.ledger.query(run=self.day.id, phase=Phase.CONCLUDED)).requests
 
     def evidence(self) -> str:
-        """Describe how many requests failed in the whole game day, including the requests that its monkeys sent."""
+        """Summarise how many requests failed during the game day.
+
+        This covers the requests from the game day's own probes, and those from the monkeys that ran its steps.
+        """
         of_monkeys = [totals for step in self.day.steps.values() for totals in self.record(step).requests]
         return evidence_text([*self.day_requests(), *of_monkeys])
 
@@ -252,7 +263,10 @@ class RunningSteps(Struct):
         return next(filter(None, (monitor.state() for monitor in self.monitors.values())), None)
 
     def end_steady_state(self, number: int) -> Ending | None:
-        """Finish measuring a steady state, if it is monitored. Return the problem if the steady state did not hold."""
+        """Finish measuring the steady state of step ``number``, if it is being monitored.
+
+        If the steady state did not hold, return the resulting state of the step and the reason.
+        """
         results = steady_state_result(self.conclude(number)) if number in self.monitors else []
         return next(((found.state, found.reason) for found in results), None)
 
@@ -269,7 +283,10 @@ class RunningSteps(Struct):
         return conclusion
 
     def record_harm(self) -> None:
-        """Blame a broken steady state on the last fault and any that overlapped it, by recording a failure for each."""
+        """Record a failed outcome for each fault that may have broken the steady state.
+
+        These are the last fault to be injected, and any others that were still active at that time.
+        """
         tries = [each for step in self.refresh().steps.values() for each in step.tries]
         faults = [(each.run, fault) for each in tries for fault in self.record(each).injected]
         last = max((fault.injected for _, fault in faults), default=None)
@@ -328,8 +345,8 @@ class RunningSteps(Struct):
     def _revert_reason(self, state: str, why: str) -> Reason:
         """Return the reason to record when faults are reverted early.
 
-        The reason's code distinguishes a requested stop from a violated steady state, which makes the faults count as
-        failed.
+        The reason's code shows whether a stop was requested or the steady state was broken. In the second case, the
+        faults count as failed.
         """
         if state == STOPPED:
             return Reason(Code.REQUESTED, why)
@@ -340,7 +357,10 @@ class RunningSteps(Struct):
         return Reason(Code.STEADY_STATE_BROKEN, problem[1]) if problem and problem[0] == BROKEN else _by_game_day(why)
 
     def _interruption(self, number: int) -> Ending | None:
-        """Return an `Ending` if the game day was stopped during this step, or if a steady state does not hold."""
+        """Check whether a running step must end early, because of a stop or a steady-state violation.
+
+        Return the resulting state and the reason, or None if the step can continue.
+        """
         return self.stopped(f"during step {number}") if self.stop.is_set() else self.steady_state_problem()
 
     def _drop_steady_state(self, number: int) -> Ending | None:
@@ -352,9 +372,10 @@ class RunningSteps(Struct):
         return problem if self.broken else None
 
     def _excuse(self, found: Result, record: RunRecord, skipped_by: str, halt: str) -> str:
-        """Return SKIPPED or HALTED if a skip or halt explains why a step did not go as expected; otherwise empty.
+        """Check whether a step missed its expected result only because it was skipped or halted.
 
-        A failed step keeps its result, even if it was also skipped or halted.
+        Return ``SKIPPED`` or ``HALTED`` if so, and an empty string otherwise. A step that actually failed keeps that
+        result, even if it was also skipped or halted.
         """
         if found.state == DONE or found.word == "failed":
             return ""
@@ -367,7 +388,8 @@ class RunningSteps(Struct):
     def _end(self, number: int, state: str, why: str, halts: Sequence[str] = ()) -> Ending | None:
         """Record a step's end, and return an `Ending` if the game day cannot continue.
 
-        If a requested repeat is denied, for example by the cooldown, the game day waits for another command.
+        If a user asked to repeat the step and the rerun was denied, for example by the cooldown, the game day does not
+        end, but waits for the user's next command.
         """
         step = self.day.step(number)
         is_due = state == HALTED or (state in (REFUSED, NOT_STARTED) and bool(step.other_tries))
@@ -390,4 +412,4 @@ def _by_game_day(why: str) -> Reason:
 
 def not_reverted(runs: list[str]) -> str:
     """Return a message saying that these runs still have active faults, with the command to revert them."""
-    return f"faults from run {', '.join(runs)} are still active; revert them with `{simian('revert --all')}`"
+    return f"faults are still active (runs: {', '.join(runs)}); revert them with `{simian('revert --all')}`"

@@ -38,13 +38,15 @@ def entry_for_step(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
         return entry
     if step.hold > entry.hold:
         raise UsageError(
-            f"the step's `hold` (fault duration) must not exceed that of monkey {entry.name} ({entry.hold})"
+            f"the step's `hold` (fault duration) is too long: monkey {entry.name} allows at most {entry.hold}"
         )
     return replace(entry, hold=step.hold)
 
 
 def entry_for_request(monkeys: Monkeys, request: Json) -> ConfiguredMonkey:
-    """Return the monkey for a step that is stored as a request in the ledger.
+    """Return the monkey for a step that a game day has asked the agent to run.
+
+    ``request`` is the step as JSON, as it is stored in the ledger.
 
     Raises:
         UsageError: the request cannot be read, or ``entry_for_step`` rejects the step.

@@ -13,7 +13,7 @@ from simian_army.core.values import Value
 from simian_army.results.model import INJECTED
 
 BY_HAND = "gameday"
-"""The monkey name recorded for a step that specifies a fault instead of a monkey."""
+"""The placeholder monkey name that the ledger uses when a step injects a fault without a configured monkey."""
 
 
 class Step(Value):
@@ -51,7 +51,7 @@ class Step(Value):
 
     @property
     def entry(self) -> str:
-        """The monkey name that the ledger records for this step."""
+        """The name of the monkey that runs this step, as it appears in the ledger."""
         return self.monkey or (BY_HAND if self.use == "chaos" else f"{BY_HAND}-{self.use}")
 
     def json(self) -> dict[str, Any]:

@@ -57,16 +57,16 @@ A denial from any other guard also counts as temporary if its suggested fix is t
 """
 
 PROTECTS = QuorumGuard.name
-"""The guard whose denials are worth demonstrating in a game day, because they show that a workload is protected.
+"""The name of the one guard whose denials are worth demonstrating in a game day.
 
-A fault that this guard denies can still be suggested, as a step that expects to be denied. This does not apply if
-another guard, apart from ``budget``, denies the fault too.
+A quorum denial shows that the workload is protected, so the fault can still be suggested, as a step that expects to be
+denied. It is not suggested if another guard, apart from ``budget``, also denies it.
 """
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")
 """Faults that are suggested even if the quorum guard denies them, to show that the guard prevents an outage.
 
-Other denied faults are added only to reach ``FEWEST_STEPS``.
+Other faults that this guard denies are added only if the game day would have fewer than ``FEWEST_STEPS`` steps.
 """
 
 RELATED = {
@@ -124,7 +124,7 @@ def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldo
 
 
 def _find_subject(monkeys: Monkeys, context: EngineContext, name: str) -> _Subject:
-    """Find the named workload on Kubernetes, falling back to AWS."""
+    """Find the workload to suggest a game day for, searching by name in Kubernetes first and then in AWS."""
     problems = []
     for platform, read in ((KUBERNETES, _on_kubernetes), (AWS, _on_aws)):
         if platform in monkeys.platforms:
@@ -200,10 +200,10 @@ def _read_surroundings(platform: Platform, workload: Target) -> WorkloadContext:
 
 
 class _Answers(Value):
-    """Whether the guards would allow each candidate step, as `simian why` would report it.
+    """The guards' verdicts on each candidate step, as `simian why` would report them.
 
-    ``answers`` holds the result for injecting each fault directly. ``monkeys`` holds the result for injecting it
-    through a configured monkey that has steady-state probes, if there is one. Both are keyed by fault kind.
+    Both fields are keyed by fault kind. ``answers`` applies if the step injects the fault directly. ``monkeys`` applies
+    if the step instead runs a configured monkey that has steady-state probes, where such a monkey exists.
     """
 
     answers: Mapping[str, MonkeyAnswer]

@@ -46,7 +46,7 @@ def find_called(platform: Platform, name: str) -> list[Target]:
 
 
 def possible_steps(called: Sequence[Target]) -> list[SuggestedStep]:
-    """Return one step for each fault that suits one of the targets, the mildest first."""
+    """Return a step for each kind of fault that can be injected into these AWS resources, least disruptive first."""
     by_fault: dict[str, SuggestedStep] = {}
     for target in called:
         for step, reason in _steps(target):
@@ -71,7 +71,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         yield (
             step,
             (
-                "No Auto Scaling Group would replace this instance, so it should recover from a restart without "
+                "This instance is not in an Auto Scaling Group, so it must recover from a restart without "
                 "manual intervention."
             ),
         )
@@ -80,7 +80,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         yield step, "AWS also triggers failovers during maintenance. Clients should find the new writer automatically."
     elif target.kind == KIND:
         step = Step("The experiment runs", fault="fis", target=named, hold=_length(target) + FIS_NEEDS)
-        yield step, "The experiment template defines the actions."
+        yield step, "This step runs the actions that are defined in your AWS FIS experiment template."
     else:
         step = Step("Traffic shifts away from a zone", fault="zone-shift", target=named, hold=ZONE_HOLD)
         yield step, "The other zones should carry the load, as they would have to in a zone outage."

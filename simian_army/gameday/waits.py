@@ -1,4 +1,4 @@
-"""Wait between the steps of a game day: for the end of a pause, for a person, or until a halt is lifted."""
+"""Wait between game day steps until a pause ends, a user confirms the next step, or a halt is lifted."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from simian_army.results.game_days import CUT_SHORT, HALTED, UNANSWERED
 from simian_army.results.model import STUCK
 
 DEFAULT_PATIENCE = timedelta(hours=1)
-"""How long a game day waits for a person by default."""
+"""How long a game day waits, by default, for a user to confirm its next step."""
 
 
 class Waiter(Struct):
@@ -27,7 +27,10 @@ class Waiter(Struct):
     patience: timedelta
 
     def wait(self) -> Ending | None:
-        """Block until the next step may start or none remain. Return an `Ending` if the game day cannot continue."""
+        """Block until the next step may start, or until there are no steps left.
+
+        Return the game day's final state and the reason if it cannot continue, and None otherwise.
+        """
         steps, clock = self.steps, self.steps.clock
         waited, until, deadline = None, clock.now(), 0.0
         while not (problem := self._end_halted()) and (reason := self._reason()):
@@ -50,8 +53,8 @@ class Waiter(Struct):
     def _halt(self) -> Halt | None:
         """Return the halt (emergency stop) that blocks this game day, if any.
 
-        Even after a halt is lifted, it blocks the game day until a user sends the continue command. An unattended game
-        day skips this check, unless it is already waiting for a user's command.
+        Even after a halt is lifted, it blocks the game day until a user sends the continue command. For a game day that
+        no one is supervising, return None unless it is already waiting for such a command.
         """
         steps, day = self.steps, self.steps.day
         if day.dry_run or not (steps.is_attended or day.held_because):
@@ -116,9 +119,10 @@ class Waiter(Struct):
         return steps.end_those_over()
 
     def _lifted_halt(self) -> Ending | None:
-        """End an unattended game day if the fleet was halted and resumed during the wait.
+        """End an unattended game day if a halt (emergency stop) was set and then lifted while it was waiting.
 
-        A halt that is still active is ignored here, because the guards enforce it.
+        Return the game day's final state and the reason, or None if it can continue. A halt that is still active is
+        ignored here, because the guards enforce it.
         """
         steps, day = self.steps, self.steps.day
         halt = steps.halts.since(max(day.led_since, day.released_at))

@@ -1,6 +1,7 @@
-"""Measure a metric's baseline before a fault: how the affected and unaffected members normally differ.
+"""Measure a metric's baseline before a fault is injected.
 
-The baseline includes the autocorrelation of that difference.
+The baseline describes how the pods or instances that the fault will affect normally differ from the others, and how
+strongly that difference is autocorrelated.
 """
 
 from __future__ import annotations
@@ -27,12 +28,12 @@ CHANCE = 0.001  # the probability of rejecting similar groups; low because there
 
 
 class Baseline(Value):
-    """A metric's normal behaviour, measured before the fault on both the affected and the unaffected members.
+    """A metric's normal behaviour, measured before the fault on both the affected and unaffected pods or instances.
 
     - ``typical``: the median difference between the two groups.
-    - ``usual``, ``worst``: the median and the worst value of the unaffected members.
+    - ``usual``, ``worst``: the median and the worst value in the unaffected group.
     - ``length``: how many consecutive differences must be averaged to get one statistically independent sample.
-    - ``usual_length``: the same number, for the values of the unaffected members.
+    - ``usual_length``: like ``length``, but for the unaffected group's own values.
     - ``problem``: why the two groups cannot be compared on this metric; empty if they can.
     - ``is_missing``: True if that problem is a lack of data.
     """

@@ -26,7 +26,7 @@ from simian_army.judge.recovery import Recovery
 from simian_army.results.measurements import JUDGE, Answer, ProbeConclusion, Sample, Stage, SteadyStateResult
 
 BEFORE = 60
-"""How many samples to read from before the fault, to check that affected and unaffected members behave alike."""
+"""How many samples to read from before the fault, to check that the two groups being compared normally behave alike."""
 
 RESULTS: dict[Verdict, SteadyStateResult] = {"pass": "held", "fail": "broken", "inconclusive": "inconclusive"}
 
@@ -38,11 +38,12 @@ class ComparisonSettings(Value):
 
     - ``metrics``: the metrics to compare, one for each query in ``source``.
     - ``every``: seconds between samples.
-    - ``control``: the names of the unaffected members; if empty, the rest of the group is used.
+    - ``control``: the names of the pods or instances to use as the control group. If this is empty, the rest of the
+      target's group is used.
     - ``undecided``: the names of metrics whose ``role`` is not set in the configuration. If such a metric's query
       returns several series, each series counts towards the score, but none can cause the comparison to fail on its
       own.
-    - ``recovery_limit``: seconds allowed for the members to return to their baseline.
+    - ``recovery_limit``: how many seconds the metrics may take to return to their baseline after the fault.
     """
 
     source: MetricSource
@@ -55,7 +56,7 @@ class ComparisonSettings(Value):
     recovery_limit: float = 300.0
 
     def metric(self, pair: Pair) -> Metric:
-        """Return the metric definition for one series of a query."""
+        """Return the `Metric` for one time series, based on the settings of the query that returned it."""
         metric = self.metrics[pair.query]
         role = "scored" if pair.labels is not None and metric.name in self.undecided else metric.role
         return replace(metric, name=pair.name_in(self.names), role=role)
@@ -66,7 +67,10 @@ class ComparisonSettings(Value):
         return tuple(metric.name for metric in self.metrics)
 
     def check(self, fault: Fault, group: Sequence[Target]) -> str:
-        """Return why the affected members cannot be compared with the rest of the group, or an empty string."""
+        """Check, before injecting a fault, that the pods or instances it affects are comparable with the others.
+
+        Return the reason if they are not, and an empty string if they are.
+        """
         run = self()
         run.add_fault(fault.target, fault.others, group)
         answer = run.add_sample("before", [fault.target])
@@ -79,9 +83,10 @@ class ComparisonSettings(Value):
 
 
 class RunComparison(Struct):
-    """Compares affected and unaffected members for one run: before, during and after its faults.
+    """Compares the pods or instances that a run's faults affect with the others, before, during and after the faults.
 
-    - ``affected``: the names of the members that each fault affects, by target ID. ``group``: all members, by name.
+    - ``affected``: the names of the pods or instances that each fault affects, by target ID. ``group``: the names of
+      all pods or instances in the targets' groups.
     - ``until``: when the fault ended, as Unix time. ``resumed``: the start of the first sample after the fault.
     - ``fine``, ``detail``, ``score``: whether the latest check passed (None if unknown), its message and its score.
     """
@@ -101,7 +106,10 @@ class RunComparison(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add_fault(self, target: Target, others: Sequence[Target], group: Sequence[Target]) -> None:
-        """Record a fault's target, the other members that it affects, and the target's group."""
+        """Register a fault, so that its ``target`` and the ``others`` in its blast radius count as affected.
+
+        ``group`` lists the pods or instances in the target's group. By default, the unaffected ones are the control.
+        """
         self.affected[target.id] = [target.name, *(other.name for other in others)]
         self.group |= {member.name for member in group}
 
@@ -117,7 +125,7 @@ class RunComparison(Struct):
             groups = self._groups(targets)
             if not groups[1].names:
                 self.fine = None
-                self.detail = "no unaffected members are left to compare with: set a control group in `judge.control`"
+                self.detail = "no unaffected pods or instances to compare with: set a control group in `judge.control`"
             elif stage == "before":
                 self._check_before(groups, now)
             elif stage == "during":
@@ -139,13 +147,13 @@ class RunComparison(Struct):
             )
 
     def conclude(self) -> tuple[ProbeConclusion, Json]:
-        """Return the conclusion, and the full judgement as JSON."""
+        """Return the final verdict in the form of a probe result, together with the full judgement as JSON."""
         judgement = self.history.added_to(self._with_recovery(self.judge.conclude()))
         result = ProbeConclusion(JUDGE, RESULTS[judgement.verdict], f"{JUDGE}: {judgement.reason}")
         return result, msgspec.to_builtins(judgement)
 
     def _groups(self, targets: Sequence[Target]) -> tuple[Members, Members]:
-        """Return the affected members and the control group."""
+        """Return the two groups to compare: the pods or instances that the faults affect, and the control group."""
         scope = targets[0].scope if targets else ""
         affected = {name for target in targets for name in self.affected.get(target.id, ())}
         others = Members(self.comparison.control, scope, are_patterns=True)
@@ -188,7 +196,10 @@ class RunComparison(Struct):
         self.detail = self.reader.problem or self.detail
 
     def _judge_recovery(self, groups: Sequence[Members], now: float) -> None:
-        """Compare new samples from after the fault with the baseline, until the members have recovered."""
+        """Read the new samples from after the fault, and check whether the metrics are back to their baseline.
+
+        Do nothing if they have already recovered.
+        """
         if self._is_recovered:
             return
         latest = now - self.reader.source.delay
@@ -207,7 +218,7 @@ class RunComparison(Struct):
         self.detail = self.reader.problem or self.detail
 
     def _grace(self) -> float | None:
-        """Return the grace period, in seconds, within which the members must recover after the fault.
+        """Return how many seconds the metrics may take to return to normal after the fault.
 
         Return None if there has been no data for a while, so that the run does not keep waiting for a recovery.
         """
@@ -221,7 +232,7 @@ class RunComparison(Struct):
         return self.recovery is not None and self.recovery.samples is not None
 
     def _recovery_seconds(self) -> float | None:
-        """Return how many seconds the members took to recover, or None if they did not recover."""
+        """Return how many seconds the metrics took to return to normal after the fault, or None if they have not."""
         if self.recovery is None or not self.recovery.samples or self.resumed is None:
             return None
         return round(self.resumed + self.recovery.samples * self.comparison.every - self.until, 1)

@@ -38,7 +38,7 @@ A shorter gap may only mean that the data is delayed.
 """
 
 Pairs: TypeAlias = Sequence[tuple[float, float]]
-"""Pairs of simultaneous values: one from the affected members and one from the unaffected members."""
+"""Pairs of values measured at the same time: one on the affected pods or instances, and one on the unaffected ones."""
 
 
 class MetricConclusion(Value):
@@ -77,7 +77,7 @@ def conclude_metric(
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
         alike = f", because correlated samples are averaged in blocks of {length}"
-        reason = f"too few samples: {len(differences)} of the {FEWEST * length} required{alike if length > 1 else ''}"
+        reason = f"too few samples: found {len(differences)}, but need {FEWEST * length}{alike if length > 1 else ''}"
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)
     if result.status != "harmed":
@@ -99,7 +99,10 @@ def _describe_idle(metric: Metric, affected: Series, unaffected: Series, present
 
 
 def _describe_end(affected: Series, unaffected: Series) -> str:
-    """Describe the gap if only the affected members' data has stopped, as after a crash; empty otherwise."""
+    """Return a message if the affected pods or instances stopped reporting data while the others continued.
+
+    This happens after a crash, for example. In any other case, return an empty string.
+    """
     silent = next(number for number, value in enumerate(reversed(affected)) if is_number(value))
     if sum(map(is_number, unaffected[len(affected) - silent :])) < max(ENDED, ENDED_SHARE * len(affected)):
         return ""
@@ -162,8 +165,8 @@ def _chance_of_sign(differences: Sequence[float], limit: float) -> float:
 def _doubt(metric: Metric, pairs: Pairs, result: MetricResult) -> MetricConclusion:
     """Retest a metric that appears to have regressed, and return its conclusion with a p-value.
 
-    Pass ``pairs`` that are averaged over longer periods than in the first test. When there are many metrics, the worst
-    one often looks bad only because its autocorrelation was underestimated.
+    Among many metrics, the worst one often looks bad only because its autocorrelation was underestimated. To allow for
+    that, the caller must average ``pairs`` over longer periods than in the first test.
     """
     limit, differences = margin(metric), _differences(metric, pairs)
     busy = _busy(differences, pairs)

@@ -1,4 +1,4 @@
-"""Compute how much worse the affected members were in each sample, and format that difference for display."""
+"""Compute and format how much worse the affected pods or instances were than the others in each sample."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ AMOUNT = "use an absolute threshold instead, such as 0.005"
 """The advice to show when a percentage threshold cannot work, because a metric's values are zero or negative."""
 
 FROM_ZERO = math.exp(FURTHEST_RATIO) * 0.99
-"""A ratio above this value is treated as an increase from 0, whose true ratio would be infinite."""
+"""The ratio above which a metric is reported as having risen from 0.
+
+The true ratio of such an increase is infinite, but computed ratios are capped just above this value.
+"""
 
 
 def is_number(value: float | None) -> bool:
@@ -117,15 +120,18 @@ def describe(metric: Metric, found: Interval, allowed: float, samples: int) -> s
 
 
 def describe_change(metric: Metric, change: float, detail: str, allowed: float | None = None) -> str:
-    """Describe a difference and the threshold, which defaults to the metric's margin."""
+    """Return a message that states how much a metric changed, and how much change is allowed.
+
+    ``allowed`` defaults to the metric's own threshold.
+    """
     typical, most = (_change(metric, in_units(metric, value)) for value in (change, allowed or margin(metric)))
     return f"{typical} on affected members {detail}; up to {most} is allowed"
 
 
 def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
-    """Return a message if a percentage threshold does not suit this metric, or an empty string if it does.
+    """Return a message if the metric is 0 too often for a percentage threshold to work, or else an empty string.
 
-    A percentage does not suit the metric if the unaffected members often report 0 while the affected members do not.
+    This is the case if the unaffected pods or instances often report 0 while the affected ones do not.
     """
     count = sum(bool(a) and u == 0 for a, u in zip(affected, unaffected, strict=False))
     if metric.absolute is not None or count * 4 <= len(affected):

@@ -23,19 +23,25 @@ This rules out a single spike, which spans four samples if ``rate(...[1m])`` is 
 MIN_EXCESS = 60.0
 """How large a temporary regression (an episode) must be in total before it is reported.
 
-The total is the number of samples multiplied by their excess over the metric's threshold, in multiples of that
-threshold. For example, 20 samples at 4 times the threshold give 20 * 3 = 60. This minimum filters out occasional errors
-at low traffic.
+Each sample contributes the amount by which it exceeds the metric's threshold, measured in multiples of that threshold.
+For example, 20 samples at 4 times the threshold give 20 * (4 - 1) = 60. This minimum filters out occasional errors at
+low traffic.
 """
 
 REFERENCE = 2.0
-"""The CUSUM reference value, in multiples of the threshold: samples above it extend an episode."""
+"""A sample counts towards a temporary regression (an episode) if it exceeds this multiple of the threshold.
+
+This is the reference value of the CUSUM algorithm.
+"""
 
 MIN_PRIOR, MAX_PRIOR = 5.0, 15.0
 """The limits for the initial estimate (prior) of a metric's standard deviation, in multiples of its threshold."""
 
 PRIOR_SAMPLES = 8
-"""The weight of the prior standard deviation, in samples. It keeps a short, quiet series from understating noise."""
+"""How many samples the initial estimate (prior) of a metric's standard deviation counts as.
+
+The prior is combined with the measured samples, so that noise is not underestimated in a short, quiet series.
+"""
 
 SAMPLES_PER_INDEPENDENT = 9
 """How many samples of an episode count as one independent sample.
@@ -69,7 +75,7 @@ def find_episode(differences: Sequence[float], margin: float, threshold: float) 
 
 
 def _worst_run(values: Sequence[float]) -> slice:
-    """Return the range of consecutive values whose total excess over ``REFERENCE`` is largest."""
+    """Return the slice of ``values`` with the largest sum, after subtracting ``REFERENCE`` from each value."""
     worst, largest, start, total = slice(0, 0), 0.0, 0, 0.0
     for end, value in enumerate(values, 1):
         total += value - REFERENCE

@@ -17,9 +17,10 @@ EXACT_UP_TO = 30
 
 
 class Interval(Value):
-    """The typical difference between samples, with its lower and upper 99 % confidence limits.
+    """An estimate of the typical difference between two groups, with its lower and upper 99 % confidence limits.
 
-    ``chance`` is the p-value for the hypothesis that the true difference equals the margin.
+    ``chance`` is the p-value: the probability of a difference at least this large if the true difference were exactly
+    at the metric's threshold.
     """
 
     typical: float
@@ -29,9 +30,10 @@ class Interval(Value):
 
 
 def interval(differences: Sequence[float], margin: float, error: float = 0.01) -> Interval | None:
-    """Return the Hodges-Lehmann estimate and its interval; None for too few samples.
+    """Estimate the typical difference and its confidence interval. Return None if there are too few samples.
 
-    Both are order statistics of the Walsh averages, the means of all pairs of samples.
+    This is the Hodges-Lehmann method: the estimate and both limits are picked from the sorted means of all pairs of
+    samples (the Walsh averages).
     """
     count = len(differences)
     rank = limit_rank(count, error)

@@ -62,12 +62,13 @@ class Judge:
         self._recoveries: dict[int, MetricRecovery] | None = None
 
     def check_before(self, affected: Sequence[Series], unaffected: Sequence[Series]) -> Sequence[str]:
-        """Return why affected and unaffected members cannot be compared; empty if they are similar before the fault.
+        """Check that the affected and unaffected pods or instances behave alike before the fault.
 
-        Pass one series per metric, with at least 30 and preferably 60 samples.
+        Return the reasons why they cannot be compared, or an empty sequence if they can. Pass one series per metric,
+        with at least 30 and preferably 60 samples.
 
-        This also estimates each metric's autocorrelation and the unaffected members' usual values.
-        Without this step, harm to the unaffected members goes undetected.
+        This also estimates each metric's autocorrelation and its usual value in the unaffected group. Without this
+        step, harm to the unaffected group goes undetected.
         """
         to_stop = max(FEWEST, samples_needed(self.threshold))
         for track, a, u in zip(self._tracks, affected, unaffected, strict=True):
@@ -90,9 +91,10 @@ class Judge:
             track.start(Baseline(independent_length(differences)))
 
     def add_sample(self, affected: Series, unaffected: Series) -> Interim:
-        """Add one sample of each metric, and return whether to stop. Repeated checks do not add false positives.
+        """Add one sample of each metric, and return an interim result that shows whether to stop the fault.
 
-        Once there is a reason to stop, every later call returns the same reason.
+        Checking after every sample does not inflate the false-positive rate. Once there is a reason to stop, every
+        later call returns the same reason.
         """
         self._samples += 1
         self._recoveries = None
@@ -173,7 +175,7 @@ class Judge:
             if track.without_data >= self.rules.gap and not track.is_optional:
                 yield "no data", f"{track.metric.name}: no data in {track.without_data} consecutive samples"
             if track.spill_over_evidence >= self.threshold:
-                yield "contaminated", f"{track.metric.name}: unaffected members also degraded"
+                yield "contaminated", f"{track.metric.name}: the control group also degraded"
 
 
 def judge_series(
@@ -267,7 +269,11 @@ def _fails_alone(result: MetricResult) -> bool:
 
 
 def _importance(pair: tuple[Metric, MetricResult]) -> tuple[bool, bool, float]:
-    """Return a sort key that is highest for the worst metric, based on its difference relative to its threshold."""
+    """Return a sort key that is highest for the worst regression.
+
+    Metrics that fail the comparison on their own rank highest, and ``info`` metrics rank lowest. Ties are broken by the
+    size of the change relative to the metric's threshold.
+    """
     metric, result = pair
     times = math.inf  # an increase from 0 has no ratio
     if result.difference is not None and metric.absolute is None:

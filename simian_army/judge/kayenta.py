@@ -44,9 +44,10 @@ class Options(Value):
 
 
 class Classification(Value):
-    """Kayenta's classification of a metric.
+    """The result of judging one metric by Kayenta's rules.
 
-    If ``critical`` is True, the overall score is 0. ``effect`` is NaN if either mean is 0.
+    ``critical`` is True if this result forces the overall score to 0. ``effect`` is the effect size, which is NaN if
+    the mean of the control or experiment values is 0.
     """
 
     label: Label
@@ -187,7 +188,10 @@ def _result(metric: Metric, found: Classification) -> MetricResult:
 
 
 def _name_bad(results: Sequence[MetricResult]) -> str:
-    """Describe the first regressed metric (or the first without data), and count the others; empty if all pass."""
+    """Return a message that names the first regressed metric, and states how many others regressed.
+
+    If none regressed, describe the metrics without data instead. If there are none of those, return an empty string.
+    """
     bad = [result for result in results if result.status == "harmed"] or [
         result for result in results if result.status == "missing"
     ]

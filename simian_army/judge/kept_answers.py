@@ -1,6 +1,6 @@
 """Store the pass and fail verdicts of a release comparison that is defined in simian.yaml.
 
-Each new verdict then also takes into account the regressions that have built up over earlier releases.
+With this history, a new verdict can take into account small regressions that have built up over several releases.
 """
 
 from __future__ import annotations
@@ -33,13 +33,12 @@ class KeptAnswers(Value):
     clock: Clock
 
     def add(self, compared: Compared, rules: Rules, began: float, namespace: str = "") -> Compared:
-        """Store a pass or fail result, and return a copy that includes the regressions from earlier releases.
+        """Add a pass or fail result to the release history, and return it with cumulative regressions included.
 
-        Regressions are added up from the baseline release onwards. An inconclusive result is returned unchanged.
+        Regressions are added up over all releases since the baseline release. An inconclusive result is not stored, and
+        is returned unchanged. ``began`` is the Unix time at which the new release started.
 
-        ``began`` is the Unix time at which the new release started.
-
-        If the history cannot be used, a ``pass`` becomes ``inconclusive``, because the total regression is unknown.
+        If the history is unavailable, a ``pass`` becomes ``inconclusive``, because the total regression is unknown.
         """
         judgement, releases, now = compared.judgement, compared.measured.releases, self.clock.now()
         if judgement.verdict == "inconclusive":
@@ -79,9 +78,10 @@ class KeptAnswers(Value):
         return old
 
     def _store(self, releases: Releases, namespace: str) -> HistoryStore:
-        """Open the release history.
+        """Open the history in which the results for these releases are stored.
 
-        If the releases are named only by their role, such as ``canary``, each workload has a separate history.
+        If the releases have generic names, such as ``web-canary`` and ``web-stable``, each workload gets its own
+        history.
         """
         name = f"{self.name} in {namespace}" if namespace else self.name
         return self.open_store(f"{name}/{releases[1]}" if has_role(releases) else name)

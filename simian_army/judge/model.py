@@ -19,7 +19,10 @@ Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
 Series: TypeAlias = Sequence[float | None]
 
 PROVES_HARM: frozenset[StopCause] = frozenset({"harm", "limit", "score"})
-"""The stop causes that are evidence of harm. Missing data and a degraded control group are not."""
+"""If a comparison stops early for one of these reasons, the fault is considered harmful.
+
+The other reasons, missing data and a degraded control group, do not prove harm.
+"""
 
 
 FATAL = 3.0
@@ -36,7 +39,8 @@ class Metric(Value):
     - ``absolute``: a threshold in the metric's own unit, which replaces ``ratio``. Metrics that are often 0, such as an
       error rate, need one, because a percentage of 0 is undefined.
     - ``fatal``: if the metric is clearly this many times worse, the comparison fails regardless of the other metrics.
-    - ``limit``: a ``guard`` metric stops the fault if affected members exceed this value in two consecutive samples.
+    - ``limit``: a ``guard`` metric stops the fault if the affected pods or instances exceed this value in two
+      consecutive samples.
     - ``group``: the metrics in a group share the group's weight in the score, so that 50 CPU metrics do not outvote one
       SLO.
     - ``required``: if True, missing data lowers the score. Optional metrics are skipped if they have no data before the
@@ -119,11 +123,11 @@ class Interim(Value):
 
 
 class MetricResult(Value):
-    """The result of one metric.
+    """The result of comparing one metric between the affected and the unaffected pods or instances.
 
-    - ``difference``, ``low``, ``high``: the typical difference and its 98 % interval. The difference is affected
-      divided by unaffected (1.2 is 20 % more), or affected minus unaffected if the margin is absolute. ``margin`` is
-      the threshold.
+    - ``difference``, ``low``, ``high``: the typical difference and its 98 % confidence interval. The difference is
+      affected divided by unaffected (1.2 is 20 % more), or affected minus unaffected if the threshold is absolute.
+      ``margin`` is the threshold.
     - ``is_fatal``: the regression is large enough to fail the comparison on its own.
     - ``samples``: the number of samples compared. Each is the mean of ``length`` measurements, to reduce
       autocorrelation.
@@ -167,8 +171,8 @@ class Judgement(Value):
       cover the time before, during and after the fault.
     - ``threshold``: the fault is stopped when the ``evidence`` of a metric with the role ``guard`` reaches this value.
     - ``omitted``: the number of metrics left out of ``metrics``, because they passed or others were worse.
-    - ``recovered``: how many seconds the affected members took to return to their baseline; None if they did not return
-      or the time is unknown. ``recovery`` describes the recovery in words, unless ``reason`` already does.
+    - ``recovered``: how many seconds the affected pods or instances took to return to their baseline; None if they did
+      not return or the time is unknown. ``recovery`` describes the recovery in words, unless ``reason`` already does.
     """
 
     verdict: Verdict

@@ -152,9 +152,9 @@ class NamedComparison(Value):
     def _running(self, found: Sequence[ByLabels], count: int) -> list[bool]:
         """Return, for each sample, whether the release was running.
 
-        Any non-zero value shows that the release was running. A zero could come from a fallback such as
-        ``or vector(0)``. If there are only zeros, the release therefore counts as running only if the queries without a
-        fallback all have data.
+        Any non-zero value proves that it was. A zero does not, because it could come from a fallback such as
+        ``or vector(0)``. A sample with nothing but zeros therefore counts only if every query without such a fallback
+        returned data.
         """
         witnesses = [found[number] for number in self._witnesses()]
 
@@ -182,9 +182,9 @@ class NamedComparison(Value):
 
 
 def _has_fallback(query: str) -> bool:
-    """Return whether a query has a value even for a nonexistent release, as ``errors or vector(0)`` does.
+    """Return whether a query returns data even when the release is not running, as ``errors or vector(0)`` does.
 
-    ``(errors or vector(0)) / requests`` does not, because its last operand selects the release.
+    By contrast, ``(errors or vector(0)) / requests`` returns nothing in that case, because ``requests`` has no data.
     """
     code = re.sub(_STRING, lambda text: MEMBERS if MEMBERS in text[0] else "", query)
     return MEMBERS not in re.split(r"(?i)\bor\b", code)[-1]

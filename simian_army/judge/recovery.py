@@ -38,8 +38,8 @@ class Recovery(Value):
 class MetricRecovery:
     """Tracks one metric's recovery after a fault.
 
-    Once enough recent samples are normal, ``recovered`` is the position of the first of those normal samples.
-    ``without_data`` is the number of consecutive samples, up to the latest one, that have no data.
+    The metric has recovered once enough of its recent samples are normal. ``recovered`` is then the number of the first
+    of those samples. ``without_data`` counts the samples since the metric last had data.
     """
 
     def __init__(self, metric: Metric, baseline: Baseline) -> None:
@@ -81,4 +81,4 @@ class MetricRecovery:
         """Explain why the metric does not count as recovered."""
         if not self.present:
             return f"{self.metric.name}: no data after the fault"
-        return f"{self.metric.name}: {self.worse} of {self.present} samples after the fault were worse than before it"
+        return f"{self.metric.name}: worse than the baseline in {self.worse} of {self.present} samples after the fault"

@@ -18,7 +18,7 @@ class Track:
     - ``baseline``: the metric's behaviour before the fault. If it is None, samples are assumed to be independent.
     - ``without_data``: for how many consecutive samples the metric has had no data.
     - ``past_limit``: for how many consecutive samples the metric has exceeded its hard limit.
-    - ``harm``: the reason, if the metric has already failed. If it is empty, a final test over all samples decides.
+    - ``harm``: why the metric failed early. If this is empty, a final test over all samples decides the result.
     """
 
     def __init__(self, metric: Metric) -> None:
@@ -32,7 +32,7 @@ class Track:
         self.spill_over: RunningTest | None = None
 
     def start(self, baseline: Baseline) -> None:
-        """Apply the baseline that was measured before the fault."""
+        """Set up the metric's statistical tests, using the baseline that was measured before the fault."""
         self.baseline = baseline
         self.test = RunningTest(self.metric, baseline.length)
         if baseline.usual is not None:
@@ -40,12 +40,12 @@ class Track:
 
     @property
     def problem(self) -> str:
-        """Why the affected and unaffected members cannot be compared on this metric; empty if they can."""
+        """Why this metric cannot be used to compare affected and unaffected pods or instances; empty if it can."""
         return self.baseline.problem if self.baseline else ""
 
     @property
     def is_optional(self) -> bool:
-        """True if the metric can be skipped: it is not required, and had no data before the fault."""
+        """True if the metric can be ignored, because it is not marked ``required`` and lacked data before the fault."""
         return self.baseline is not None and self.baseline.is_missing and not self.metric.required
 
     @property
@@ -60,13 +60,13 @@ class Track:
     def spill_over_evidence(self) -> float:
         """The evidence that the fault also harms the pods or instances that it did not target.
 
-        The samples of those members are compared with the baseline from before the fault. The result is an E-value: the
-        larger it is, the stronger the evidence. It is 0 if there is no baseline value.
+        Their samples are compared with the baseline from before the fault. The result is an E-value: the larger it is,
+        the stronger the evidence. It is 0 if there is no baseline value.
         """
         return evidence(self.spill_over.samples, self.spill_over.worse) if self.spill_over else 0.0
 
     def add(self, affected: float | None, unaffected: float | None) -> None:
-        """Add one sample each for the affected and the unaffected members, and update the statistical tests."""
+        """Add one sample from the affected and unaffected pods or instances, and update the statistical tests."""
         self.affected.append(affected)
         self.unaffected.append(unaffected)
         self.without_data = 0 if is_number(affected) and is_number(unaffected) else self.without_data + 1
@@ -81,7 +81,7 @@ class Track:
         return value > self.metric.limit if self.metric.worse == "higher" else value < self.metric.limit
 
     def harm_by_limit(self) -> str:
-        """Record that the affected members exceed the hard limit, and return the reason."""
+        """Record that the metric exceeded its hard limit on the affected pods or instances, and return the reason."""
         self.harm = f"{self.affected[-1]:.3g} on affected members; the limit is {self.metric.limit:g}"
         return self.harm
 
@@ -103,9 +103,10 @@ class Track:
         return conclusion
 
     def with_series(self, result: MetricResult) -> MetricResult:
-        """Attach the samples to the metric's result, if the metric was harmed or can fail the comparison on its own.
+        """Return the metric's result with its raw samples attached, if they are worth keeping.
 
-        Other results omit their samples, because there may be thousands of metrics.
+        There may be thousands of metrics, so samples are attached only if the metric has regressed or can fail the
+        comparison on its own.
         """
         if not result.is_deciding and result.status != "harmed":
             return result

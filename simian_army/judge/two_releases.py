@@ -24,9 +24,9 @@ USUAL = Allowance()
 """The default threshold, which allows a 10 % increase."""
 
 NOTHING = "nothing"
-"""The text shown in place of a threshold for a metric that uses Kayenta's default settings.
+"""The text shown as the allowed change for a metric that uses Kayenta's default settings.
 
-Those settings do not allow any statistically significant regression.
+With those settings, any statistically significant regression fails the metric.
 """
 
 FEW = 4

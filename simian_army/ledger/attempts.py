@@ -84,7 +84,7 @@ class FaultHistory(Struct):
         return [found[seq] for seq in sorted(found)]
 
     def _update(self, connection: Connection, since: datetime) -> None:
-        """Read new faults, or reload the cache if it does not reach back to ``since``."""
+        """Bring the cached faults up to date. If ``since`` is before the cached period, reload the whole cache."""
         if since < self.since:
             self.faults, self.since, self.last = {}, since, 0
         last = connection.value("SELECT max(seq) FROM events") or 0
@@ -98,7 +98,10 @@ class FaultHistory(Struct):
         self.last = last
 
     def forget(self, before: datetime) -> None:
-        """Evict ended faults that began before this time, but only if the cache is large and would shrink by half."""
+        """Remove faults from the cache if they have ended and began before ``before``.
+
+        Do nothing unless the cache is large and at least half of it would be removed.
+        """
         with self.lock:
             if before <= self.since or len(self.faults) <= MOST_KEPT:
                 return

@@ -96,9 +96,10 @@ def read_open_faults(connection: Connection) -> dict[FaultKey, str]:
 
 
 def follow_step(rows: OutcomeRows, step: FaultStep) -> None:
-    """Update the outcome ``rows`` for one event.
+    """Apply one event to ``rows``, an in-memory copy of the outcomes table.
 
-    A new fault is listed until it is judged. If its outcome is a failure, it stays listed until its run is analysed.
+    A fault stays in the table until its outcome is known. If the outcome is a failure, the fault stays until a user
+    runs `simian analyse` on its run.
     """
     key = (step.run, step.target)
     if step.dry_run:
@@ -160,10 +161,10 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 
 
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
-    """Return a ledger row number at or after the latest failed outcome of the monkey ``entry``, or 0 if it has none.
+    """Return a ledger row number after which the monkey named ``entry`` has had no failed outcomes.
 
-    The number is only an upper bound, because `simian analyse` removes failures from the outcomes table. For those
-    failures, the row of the analysis is used, which always comes later.
+    The result is 0 if the monkey has never had one. Otherwise, it may be later than the row of the last failure.
+    `simian analyse` removes a failure from the outcomes table, and the row of that analysis is then used instead.
     """
     return max(connection.value(query, entry=entry) or 0 for query in (_LAST_STOP, _LAST_ANALYSIS))
 

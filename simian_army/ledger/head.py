@@ -60,7 +60,7 @@ class HeadFile:
     def create(self, head: Head) -> None:
         """Create the head file, unless it already exists.
 
-        If the ledger is empty, an existing file is rewritten, because the fleet key may have changed.
+        As an exception, the file of an empty ledger is rewritten, because the fleet key that signs it may have changed.
 
         Raises:
             LedgerError: the file cannot be written.
@@ -82,7 +82,11 @@ class HeadFile:
             logging.getLogger(__name__).warning("cannot write the head file %s: %s", self.path, error)
 
     def _may_advance(self, head: Head, hash_of_row: HashOfRow) -> bool:
-        """Return whether the file names an earlier row than ``head``, and that row's hash matches the ledger."""
+        """Return whether the head file can safely be updated to ``head``.
+
+        The row that the file currently records must be older than ``head``, and must still have the same hash in the
+        ledger.
+        """
         try:
             current = self.read()
         except LedgerError:

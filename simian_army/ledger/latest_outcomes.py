@@ -10,7 +10,7 @@ from simian_army.ledger.database import Database, Row
 from simian_army.ledger.rows import from_row, read_subject_data
 
 SEARCHED_AT_ONCE = 250_000
-"""The number of rows per statement on PostgreSQL, chosen so that each statement finishes within the timeout."""
+"""How many ledger rows to scan in one PostgreSQL query, so that the query finishes within the timeout."""
 
 _PAGE = 500  # rows per batch
 

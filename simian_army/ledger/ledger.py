@@ -197,7 +197,8 @@ class SqlLedger(Struct):
     def attempts(self, since: datetime) -> Sequence[Attempt]:
         """Return the faults that are active, began at or after ``since``, or failed and are awaiting analysis.
 
-        The oldest fault comes first. Test pods are omitted unless they are stuck.
+        The oldest fault comes first. The test pods that resilience tests create are included only if they could not be
+        removed.
         """
         with self.database.read() as connection:
             attempts = self.history.find(connection, since)
@@ -214,9 +215,9 @@ class SqlLedger(Struct):
         return [(from_row(row), Phase(row["latest"])) for row in rows]
 
     def stopped_groups(self) -> Collection[str]:
-        """Return the groups in which faults are blocked until a failed run is analysed.
+        """Return the groups of targets, such as Deployments, that get no more faults until a failed run is analysed.
 
-        The result is empty for a ledger in the oldest format.
+        The oldest ledger format does not track this, so the result is empty for such a ledger.
         """
         with self.database.read() as connection:
             stopped = stopped_groups(connection) if connection.has_table("lines") else []
@@ -232,7 +233,7 @@ class SqlLedger(Struct):
             return find_unjudged(connection)
 
     def halted(self) -> Halt | None:
-        """Return the halt that is set in the ledger, if any."""
+        """Return the halt (emergency stop) that is currently set in the ledger, or None."""
         with self.database.read() as connection:
             return find_halt(connection)
 
@@ -317,7 +318,10 @@ class SqlLedger(Struct):
         return [from_row(row) for row in rows]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a ledger row number at or after this monkey's latest failed outcome, or 0 if it has never had one."""
+        """Return a ledger row number after which the monkey named ``entry`` has had no failed outcomes.
+
+        This may be later than the row of the last failure. It is 0 if the monkey has never had one.
+        """
         with self.database.read() as connection:
             return find_last_bad_outcome(connection, entry)
 
@@ -353,10 +357,11 @@ class SqlLedger(Struct):
             return connection.value(query, since=to_timestamp(since)) or 0
 
     def start_of_runs(self, since: datetime) -> int:
-        """Return the row number after which to read in order to get all events of the runs active since ``since``.
+        """Find where to start reading the ledger to get every event of the runs that were active since ``since``.
 
-        A run may have started before ``since``, so the row can be older than that. If there are very many events after
-        ``since``, return 0, because reading the whole ledger is then faster than searching for the right row.
+        Return the number of the last row that can be skipped. It may be well before ``since``, because a run may have
+        started earlier. If there are very many events after ``since``, return 0, because reading the whole ledger is
+        then faster than searching for the right row.
         """
         first, newest = self.first_seq(since), self.last_seq()
         if not first or newest - first > _SEARCHED_AT_ONCE:
@@ -428,7 +433,10 @@ class SqlLedger(Struct):
         return Head(newest["seq"], newest["hash"]) if newest else Head(0, FIRST_PREVIOUS)
 
     def has_row(self, head: Head) -> bool:
-        """Return whether the row with this number has this hash, which implies that all earlier rows match too."""
+        """Return whether the ledger has a row with the number and hash in ``head``.
+
+        The rows are hash-chained, so a match implies that all earlier rows match too.
+        """
         return head.seq == 0 or self.hash_of_row(head.seq) == head.hash
 
     def hash_of_row(self, seq: int) -> str | None:
@@ -458,9 +466,10 @@ class SqlLedger(Struct):
         )
 
     def _begin_missing_head(self, newest: Row) -> None:
-        """Record the newest row of a PostgreSQL ledger in a new head file, if this machine does not have one.
+        """Create the head file for a PostgreSQL ledger, if this machine does not have one yet.
 
-        The file may be missing because other machines wrote the ledger.
+        The head file records the newest row, so that truncation can be detected. It may be missing because only other
+        machines have written to the ledger.
         """
         if self.database.file is None and not self.head_file.path.exists():
             seq, path = newest["seq"], self.head_file.path
@@ -484,7 +493,7 @@ def _default_head(database: Database) -> Path:
 
 
 def _without_index(columns: Iterable[str], since: datetime | None) -> list[str]:
-    """Return SQL conditions that filter on these columns, but leave the index lookup to another condition.
+    """Return SQL conditions that filter on these columns without using their indexes.
 
     SQLite does not know which index is the most selective, and may choose the wrong one. Wrapping a column in an
     expression prevents SQLite from using that column's index.

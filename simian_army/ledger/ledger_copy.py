@@ -75,7 +75,10 @@ def _check_beginning(old: SqlLedger, new: SqlLedger, connection: Connection) -> 
 
 
 def _copy_tables(old: SqlLedger, connection: Connection, progress: Progress) -> None:
-    """Copy the missing events, and replace the derived tables with their state as of the last copied event."""
+    """Copy the events that the new ledger does not have yet, and then overwrite its derived tables.
+
+    Those tables (active faults and outcomes) are read as of the last copied event, so that they match the events.
+    """
     after = connection.value("SELECT max(seq) FROM events") or 0
     while True:
         with old.database.read() as source:

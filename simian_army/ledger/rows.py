@@ -105,9 +105,9 @@ def read_attempt_data(row: Row) -> tuple[datetime, IntentData]:
 
 
 def read_subject_data(row: Row, column: str) -> IntentData:
-    """Return what a fault tested and where, by decoding only the ``SubjectKeys`` of its INTENDED event.
+    """Return which workloads a fault tested, and where, according to its INTENDED event.
 
-    ``row[column]`` must hold that event's JSON data.
+    ``row[column]`` must hold that event's JSON data. Only the keys in ``SubjectKeys`` are decoded.
 
     Raises:
         LedgerError: the row was tampered with and is unreadable.

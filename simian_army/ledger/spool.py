@@ -26,8 +26,8 @@ _UNREADABLE = (ValueError, TypeError, KeyError, RecursionError, LedgerError)
 class FileSpool(Value):
     """Buffers events in a JSON Lines file while the ledger is unavailable. Several processes may share the file.
 
-    Each line holds one event, signed with the fleet key. A damaged line is reported as a STUCK event and saved in
-    ``PATH.damaged``, and the remaining lines are still read.
+    Each line holds one event, signed with the fleet key. A damaged line is saved in ``PATH.damaged`` and reported as a
+    STUCK event, because it may have recorded a failed revert. The remaining lines are still read.
     """
 
     path: Path
@@ -92,7 +92,10 @@ class FileSpool(Value):
         return hmac.digest(self.key, canonical_json({"spool": row}).encode(), "sha256").hex()
 
     def _read_line(self, line: str, number: int) -> AuditEvent:
-        """Return the event in a line, or a STUCK event if the line is damaged."""
+        """Parse one line of the spool file into an event.
+
+        If the line is damaged, return a STUCK event that warns that the result of a revert may have been lost.
+        """
         try:
             return self._parse(line)
         except _UNREADABLE as error:

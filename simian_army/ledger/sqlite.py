@@ -95,8 +95,8 @@ def _read_only_uri(file: Path) -> str:
     """Return the URI that opens a database read-only.
 
     Even in read-only mode, SQLite creates two side files (``-wal`` and ``-shm``), and only a writable connection
-    removes them on close. Where SQLite cannot create them, such as on a read-only volume, the URI must declare that
-    there are no writers. That declaration is safe as long as the side files do not exist.
+    removes them on close. Where SQLite cannot create them, such as on a read-only volume, the URI must set
+    ``immutable=1``, which promises that there are no writers. That is safe as long as the side files do not exist.
     """
     uri = file.absolute().as_uri()
     if file.with_name(f"{file.name}-wal").exists():

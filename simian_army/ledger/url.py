@@ -26,9 +26,10 @@ _DRIVERS = {"sqlite": "pysqlite", "postgresql": "psycopg"}
 
 
 class DatabaseUrl(Value):
-    """The decoded parts of a URL. Missing parts are empty, and ``options`` are pairs because names may repeat.
+    """A parsed database URL. Any part that the URL does not include is empty.
 
-    ``str()`` omits the password and the options.
+    ``options`` holds the query parameters as ``(name, value)`` pairs, because a name may appear more than once.
+    ``str()`` masks the password and omits the options.
     """
 
     backend: str

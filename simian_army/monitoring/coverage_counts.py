@@ -1,4 +1,4 @@
-"""Count how many of a fleet's workloads are tested, for the coverage metrics."""
+"""Count how many of a fleet's workloads have been tested, so that coverage can be exported as Prometheus metrics."""
 
 from __future__ import annotations
 

@@ -42,7 +42,11 @@ class OncePerEvent(Struct):
 
 
 class NotifyingSpool(Value):
-    """Wraps the spool, which buffers events during a ledger outage, so that listeners receive them immediately."""
+    """A spool that also passes each event to the listeners.
+
+    The spool buffers events during a ledger outage. Without this wrapper, listeners would not receive those events
+    until the ledger was available again.
+    """
 
     spool: Spool
     listeners: Sequence[Listener]

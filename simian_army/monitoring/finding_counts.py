@@ -54,8 +54,9 @@ class FindingCounts(Struct):
 def _scope_of(target: TargetRow) -> str:
     """Extract the namespace, or the AWS account and region, from a target name of the form ``KIND SCOPE/NAME``.
 
-    ``NAME`` may contain slashes too. On ECS it begins with the cluster name, which is left out of the result. For an
-    Auto Scaling group, the result extends to the last slash, so that existing metric labels do not change.
+    ``NAME`` may contain slashes too. On ECS, for example, it begins with the cluster name, which is not part of the
+    scope. Auto Scaling groups are an exception: everything before the last slash counts as the scope, so that existing
+    metric labels do not change.
     """
     parts = target.name.partition(" ")[2].split("/")
     is_account_and_region = target.platform == "aws" and target.kind != "asg"

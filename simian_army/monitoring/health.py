@@ -52,7 +52,7 @@ class AgentStatus(Value):
 
 
 def alive(agent_status: AgentStatus) -> Reply:
-    """Serve ``/healthz``, which fails if the process must be restarted. An agent on standby is alive."""
+    """Serve the liveness probe, ``/healthz``, which fails if the process must be restarted. A standby agent passes."""
     return _reply([_check_heartbeat(agent_status)])
 
 

@@ -15,7 +15,7 @@ _MAX_RESULTS = 100
 class RunCommand(MomentaryFault):
     """Run a custom command in a container, once.
 
-    - Takes effect if the command exits with code 0. Otherwise the result is unknown.
+    - The injection succeeds if the command exits with code 0. Otherwise the result is unknown.
     - Needs `safety.allow_irreversible: [exec]` and `platforms.kubernetes.exec: true`.
     - The output is discarded.
     """

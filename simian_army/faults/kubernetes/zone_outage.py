@@ -126,7 +126,7 @@ class ZoneOutage(KubernetesFault):
         uids = (fault.undo or {}).get(MARKED_OBJECTS, [])
         marked = self.port.listed("node", marks.LABEL)
         cordoned = [uid for uid in uids if uid in marked and is_cordoned(marked[uid])]
-        detail = f"{len(cordoned)} of {len(uids)} nodes cordoned and marked"
+        detail = f"{len(cordoned)} of {len(uids)} nodes are cordoned and have the fault's label"
         if len(cordoned) < len(uids):
             unschedulable = self.port.listed("node", fields=(("spec.unschedulable", "true"),))
             code = Code.LOST_MARK if unschedulable.keys() >= set(uids) else Code.OTHER

@@ -55,7 +55,7 @@ class ProxyLatency(Value):
 
     @staticmethod
     def warnings(fault: Fault) -> Iterator[str]:
-        """Yield the toxics' side effects on connections."""
+        """Yield warnings about the side effects that the fault's toxics will have on connections."""
         return toxic_warnings(fault)
 
     def blast_radius(self, fault: Fault) -> Selector | None:

@@ -30,9 +30,10 @@ from simian_army.scheduler.fire_times import upcoming
 
 LIST_EVERY, LIST_AT_LEAST_EVERY = 2.0, 60.0
 IDLE_SHARE = 50
-"""Limits how often GameDay objects are listed: the controller waits this many times as long as a listing takes.
+"""The wait between two listings of GameDay objects, as a multiple of the time that a listing takes.
 
-The wait is at least ``LIST_EVERY`` and at most ``LIST_AT_LEAST_EVERY`` seconds.
+Slow listings are therefore repeated less often. The wait is at least ``LIST_EVERY`` and at most ``LIST_AT_LEAST_EVERY``
+seconds.
 """
 
 ROUND = 0.5
@@ -273,7 +274,10 @@ class Controller(Struct):
         return known
 
     def _past(self, last: Start | None, known: Known) -> Status:
-        """Return the status of the object's last game day, or the refusal if its last start was refused."""
+        """Return the status that resulted from the last attempt to start a GameDay object's game day.
+
+        If that attempt was refused, the status gives the reason. If there was no attempt, the status is empty.
+        """
         if last is None:
             return Status()
         if not last.day:
@@ -287,7 +291,7 @@ class Controller(Struct):
         if self.days.is_busy(namespace) or namespace in self._unended:
             return "Waiting for the running game day in this namespace to end."
         if self.days.starts.in_last_hour(namespace, self.clock.now()) >= limits.per_hour:
-            return f"Waiting: this namespace has reached its limit of {limits.per_hour} starts per hour."
+            return f"Waiting: this namespace has reached its limit of {limits.per_hour} game days per hour."
         if len(self.days.running) >= limits.at_once:
             return f"Waiting for another game day to end: the fleet runs at most {limits.at_once} at a time."
         return ""

@@ -1,4 +1,7 @@
-"""Run the game days of GameDay objects, each in its own thread, and one at a time per namespace."""
+"""Run the game days that GameDay objects define.
+
+Each game day runs in its own thread, and only one can run in a namespace at a time.
+"""
 
 from __future__ import annotations
 
@@ -82,9 +85,10 @@ class RunningDay(Struct):
 
 
 class Days(Struct):
-    """This agent's game days, keyed by namespace.
+    """Starts, stops and tracks the game days that this agent runs for GameDay objects.
 
-    ``running`` holds those in progress. ``abandoned`` holds the background tasks that end abandoned game days.
+    ``running`` holds the game days in progress. ``abandoned`` holds the background tasks that clean up game days left
+    unfinished by a previous leader. Both are keyed by namespace.
     """
 
     leader: ObjectDayLeader
@@ -114,9 +118,9 @@ class Days(Struct):
         day.stop.set()
 
     def end_abandoned(self, namespace: str, day: str) -> None:
-        """End a game day that an earlier leader left unfinished, and revert its faults.
+        """End a game day that a previous leader agent left unfinished, and revert its faults in the background.
 
-        The game day is not resumed, because it may be unattended.
+        The game day is not resumed, because there may be no one watching it.
         """
         self.abandoned[namespace] = in_background(lambda: self._give_up(day))
 

@@ -1,4 +1,4 @@
-"""Describe a step's result for the tenants of one namespace.
+"""Describe a step's result for a GameDay object's status, which the users of its namespace (tenants) can read.
 
 The reasons in the ledger are meant for the fleet's operators, and may name workloads in other namespaces, servers,
 queries and people. Ledger text is therefore reused only if it is known to concern this namespace alone. The report has
@@ -41,12 +41,15 @@ DENIALS: Mapping[str, str] = {
     "halt": "faults are halted in this namespace or fleet",
     "probes": "a probe configured for the fleet or the monkey is failing",
     "protected": "the namespace is protected",
-    "recovery": "an earlier run on this workload failed, and an operator must record an analysis first",
+    "recovery": "an earlier run on this workload failed, and an administrator must review it (`simian analyse`)",
     "select": "the target does not match the monkey's selector",
     "segment": "the monkey's `segment` setting excludes the target",
     "stuck": "an earlier fault could not be reverted",
 }
-"""The fixed denial messages shown to tenants for guards that are not in ``ABOUT_THE_TARGET``, keyed by guard."""
+"""A generic denial message for each guard whose real reason must not appear in a GameDay object's status.
+
+The guards whose reasons are safe to show to the namespace's users are listed in ``ABOUT_THE_TARGET``.
+"""
 
 SEE_REPORT, SEE_WHO = "see the report for details", "see the report for who requested it"
 
@@ -57,7 +60,7 @@ STATES: Mapping[str, str] = {
     INJECTED: "the step expected the fault to be denied, but it was allowed",
     CUT_SHORT: f"a fault ended early, for example after a halt, revert or opt-out; {SEE_REPORT}",
     "no effect": "a fault had no effect, so nothing was tested",
-    "unknown": f"the fault injection or the steady state could not be verified; {SEE_REPORT}",
+    "unknown": f"could not verify that the fault was injected or that the steady state held; {SEE_REPORT}",
     NOT_STARTED: f"the step could not start, for example because its target was deleted; {SEE_REPORT}",
     STOPPED: "stopped before completion",
     "given up": "the agent that was running the game day has stopped",

@@ -84,7 +84,10 @@ def follow_order(obj: GameDayObject, day: str, log: GameDayLog, locks: DayLocks)
 
 
 def is_held_back(obj: GameDayObject) -> bool:
-    """Return True if the annotation is a bare ``stop``, which needs no token and blocks all starts until removed."""
+    """Return True if the GameDay object's command annotation is set to just ``stop``.
+
+    Unlike other commands, this one needs no token. The game day cannot start until the annotation is removed.
+    """
     return obj.order == STOP
 
 

@@ -45,7 +45,10 @@ class Known(Struct):
     settled: tuple[object, ...] = ()
 
     def advance(self, now: datetime, following: Callable[[Schedule], datetime | None]) -> None:
-        """Find the next scheduled time. Missed times are skipped."""
+        """Update ``next_time``, the time at which the game day is next scheduled to start.
+
+        A time that is overdue by more than ``LATE`` is skipped, and stored in ``missed``.
+        """
         if self.next_time and now - self.next_time > LATE:
             self.next_time, self.missed = None, self.next_time
         if self.next_time is None and self.spec and self.spec.schedule:
@@ -53,7 +56,10 @@ class Known(Struct):
 
 
 class Outlook(Value):
-    """An object's new ``status``, and the game day that is ``due`` to start now, if any."""
+    """The controller's decision for a GameDay object that is not running.
+
+    ``status`` is the status to write. ``due`` is the game day to start now, or None.
+    """
 
     status: Status
     due: DueDay | None = None
@@ -62,9 +68,9 @@ class Outlook(Value):
 def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Status, now: datetime) -> Outlook:
     """Work out a GameDay object's new status, and whether its game day should start now.
 
-    ``last`` is the latest start that the ledger records for the object's current generation, and ``past`` is the status
-    that resulted from it. The status stored on the object never causes a start. It can prevent one, though, so that a
-    game day does not run a second time if the ledger is lost.
+    ``last`` is the latest attempt to start the object's current generation, according to the ledger, and ``past`` is
+    the status that resulted from it. The status stored on the object never causes a game day to start. It can prevent
+    one from starting, though, so that a game day does not run a second time if the ledger is lost.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:

@@ -1,6 +1,6 @@
-"""Track when the game days of GameDay objects were started.
+"""Track the attempts to start a game day from a GameDay object.
 
-Each start has a unique key in the ledger, so it cannot be recorded twice.
+Each attempt has a unique key in the ledger, so it cannot be recorded twice.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ HOUR = timedelta(hours=1)
 class Start(Value):
     """One attempt to start a game day for a GameDay object, recorded in ledger row ``seq``.
 
-    ``day`` is the ID of the game day that started. If none started, ``refusal`` is the reason shown to tenants.
+    ``day`` is the ID of the game day that started. If none started, ``refusal`` is the reason shown in the object's
+    status.
     """
 
     seq: int
@@ -52,9 +53,9 @@ def key_of(obj: GameDayObject, occasion: str) -> str:
 
 
 class Starts(Struct):
-    """An index of the game day starts in the ledger. Call ``read`` to update it.
+    """An in-memory index of the attempts to start a game day. Call ``read`` to update it from the ledger.
 
-    It holds the latest start of each GameDay object, and the recent starts in each namespace.
+    It holds the latest attempt for each GameDay object, and the recent attempts in each namespace.
     """
 
     ledger: Ledger
@@ -64,7 +65,7 @@ class Starts(Struct):
     _read_to: int = 0
 
     def read(self) -> list[Start]:
-        """Read and return the starts recorded since the last call.
+        """Update the index from the ledger, and return any new attempts to start a game day.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -82,7 +83,7 @@ class Starts(Struct):
         return new
 
     def latest(self, obj: GameDayObject) -> Start | None:
-        """Return the latest start of the object's current generation."""
+        """Return the latest attempt to start this object's game day, or None if its current generation has had none."""
         start = self._by_object.get(obj.uid)
         return start if start and start.generation == obj.generation else None
 
@@ -91,11 +92,14 @@ class Starts(Struct):
         return sum(now - start.at < HOUR for start in self._by_namespace.get(namespace, ()))
 
     def last_row(self, namespace: str) -> int:
-        """Return the ledger row of the namespace's latest start; 0 if there is none."""
+        """Return the ledger row number of the latest attempt to start a game day in this namespace, or 0."""
         return max((start.seq for start in self._by_namespace.get(namespace, ())), default=0)
 
     def refuse(self, obj: GameDayObject, key: str, refusal: str, details: str = "") -> None:
-        """Record a refused start, at most once. Tenants can read ``refusal``, but not ``details``.
+        """Record that a game day was not allowed to start, unless an event with this ``key`` already exists.
+
+        ``refusal`` is shown in the GameDay object's status. ``details`` appears only in the ledger, so the namespace's
+        users cannot read it.
 
         Raises:
             LedgerError: the ledger cannot be written.

@@ -162,7 +162,7 @@ def _progress(day: GameDayProgress, steps: tuple[StepStatus, ...]) -> tuple[Phas
     if wait and wait.what == FOR_PERSON:
         return (
             "Waiting",
-            f"Step {coming} needs the `go-on` command (see `status.commands`) by {timestamp(wait.until)}.",
+            f"To start step {coming}, send the `go-on` command (see `status.commands`) by {timestamp(wait.until)}.",
         )
     if wait:
         return "Waiting", f"Faults are halted. When the halt ends, step {coming} will wait for the `go-on` command."

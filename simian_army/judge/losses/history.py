@@ -20,7 +20,10 @@ More would add little: combining 100 comparisons already makes the confidence in
 """
 
 MOST_CHANGES = 100_000
-"""The maximum total number of stored changes: 50 comparisons of 2,000 metrics, about 10 MB."""
+"""The maximum number of per-metric results in a release history, across all its comparisons.
+
+This is enough for 50 comparisons of 2,000 metrics each, which take about 10 MB.
+"""
 
 FEWEST_ENTRIES = 10
 """The minimum number of comparisons to keep, even if together they exceed ``MOST_CHANGES``."""
@@ -128,9 +131,9 @@ def chain_to(release: str, history: History) -> Chain:
     names = [*(entry.old for entry in entries), release]
     if good := next((name for name in reversed(history.good) if name in names), None):
         return Chain(good, entries[names.index(good) :], is_good=True)
-    unknown = f"the history has no comparison of {names[0]} with an earlier release"
+    unknown = f"no stored comparisons lead from it to {names[0]}"
     if history.good:
-        return Chain(names[0], entries, gap=f"{history.good[-1]} was marked as good, but {unknown}")
+        return Chain(names[0], entries, gap=f"{history.good[-1]} was marked as the good baseline, but {unknown}")
     if history.entries and history.entries[0].old not in names:
         return Chain(names[0], entries, gap=f"{history.entries[0].old} is the oldest known release, but {unknown}")
     return Chain(names[0], entries)

@@ -58,9 +58,9 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     """Return the names under which the new and old releases are stored in the history.
 
     ``groups`` holds the values that select each release's metrics, such as ``("v2", "v1")``. Normally these become the
-    names. That does not apply if one is a generic name such as ``canary``, or if ``naming`` names the new release. The
-    old release then defaults to whichever was left running after the last comparison, and an unnamed new release gets a
-    name such as ``release-3``.
+    names. However, if either value is generic, such as ``canary``, or if ``naming.release`` is set, the old release
+    defaults to the one that was left running after the last comparison. A new release that has no name of its own gets
+    a generated one, such as ``release-3``.
 
     Set ``is_repeated`` if the samples come from the same release as in the last comparison.
     """
@@ -89,7 +89,10 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
 
 
 def find_good(name: str, groups: tuple[str, str], names: Names, history: History) -> str:
-    """Return the release that ``name`` refers to: a full or shortened release name, or one of the ``groups``.
+    """Return the stored name of the release that the user wants to mark as good.
+
+    ``name`` may be a full or shortened release name, or one of the two values being compared (``groups``), such as
+    ``canary``.
 
     Raises:
         UsageError: there is no such release.

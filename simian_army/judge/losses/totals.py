@@ -76,7 +76,8 @@ class Losses(Value):
     - ``is_good``: True if the baseline was marked as good, and False if it is just the oldest known predecessor.
     - ``releases``: the releases after the baseline, up to the new one. If the new release is itself the baseline,
       ``metrics`` is empty.
-    - ``metrics``: worst first. ``notes``: caveats for the reader, such as a gap in the history.
+    - ``metrics``: the change in each metric, worst first. ``notes``: caveats for the reader, such as a gap in the
+      history.
     """
 
     new: str
@@ -169,7 +170,7 @@ def _change(metric: Metric, result: MetricResult) -> Change | None:
 def _notes(chain: Chain, losses: Sequence[Loss]) -> Iterator[str]:
     baseline = release_text(chain.baseline)
     if chain.gap:
-        yield f"{release_text(chain.gap)}: regressions are measured from {baseline}"
+        yield f"{release_text(chain.gap)}, so regressions are measured from {baseline} instead"
     partial = [loss.name for loss in losses if loss.since != chain.baseline]
     if partial and len(chain.entries) > 1:
         listed = join_first(partial, 3)
@@ -177,7 +178,10 @@ def _notes(chain: Chain, losses: Sequence[Loss]) -> Iterator[str]:
 
 
 def _rank(metric: Metric, loss: Loss) -> tuple[bool, int, float]:
-    """Return a sort key that puts the worst loss first. Unknown losses come last, because they have no trend line."""
+    """Return a sort key that puts the metric with the worst cumulative regression first.
+
+    Metrics whose cumulative change is unknown come last, because they have no trend line.
+    """
     return loss.difference is None, WORST_FIRST.index(loss.status), -times_allowed(metric, loss.difference)
 
 
@@ -188,9 +192,10 @@ def _caution(metrics: int) -> float:
 
 
 def _known(metric: Metric, chain: Chain) -> Sequence[Entry]:
-    """Return the latest unbroken sequence of comparisons in the chain that include this metric.
+    """Return the comparisons over which this metric's changes can be added up, oldest first.
 
-    A comparison counts only if it used the same kind of threshold for the metric.
+    The search works backwards from the newest comparison. It stops at the first one that lacks the metric, or that used
+    a different kind of threshold (relative or absolute) for it.
     """
 
     def has_it(entry: Entry) -> bool:
@@ -228,7 +233,7 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     """Return a metric's cumulative change since the baseline. ``result`` is from the current comparison."""
     entries = _known(metric, chain)
     if not entries:
-        reason = f"total change unknown: the metric was not compared for {release_text(chain.entries[-1].new)}"
+        reason = f"cumulative change unknown: this metric has no result for {release_text(chain.entries[-1].new)}"
         return _Total(Loss(metric.name, "missing", reason))
     sums, allowed = _sums(metric, entries), margin(metric)
     found, since = sums[-1], entries[0].old
@@ -264,7 +269,7 @@ def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_To
     if BEST_FIRST.index(found.verdict) < BEST_FIRST.index(own.verdict):
         return replace(own, reason=f"{own.reason}; {added[0].name}: {added[0].reason}")
     is_named = any(result.reason in found.reason for result in added)
-    reason = found.reason if is_named else f"{found.reason}; cumulative regressions in {len(added)} of the metrics"
+    reason = found.reason if is_named else f"{found.reason}; {len(added)} of the metrics regressed across releases"
     return replace(own, verdict=found.verdict, reason=reason, score=min(own.score, found.score))
 
 

@@ -29,7 +29,11 @@ def parse_times(value: object) -> float:
 
 
 class Allowance(Value):
-    """An allowed increase, or a decrease if negative. The amount is in the metric's unit unless ``percent`` is True."""
+    """How much a metric may change before it counts as a regression, such as 10 % or 0.005.
+
+    A positive ``number`` limits an increase, and a negative one limits a decrease. It is a percentage if ``percent`` is
+    True, and is otherwise in the metric's own unit.
+    """
 
     number: float = 10.0
     percent: bool = True

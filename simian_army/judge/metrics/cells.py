@@ -18,7 +18,10 @@ EMPTY = ("", "-", "null", "none", "n/a", "#n/a", "na", "nan")
 
 
 class Unit(NamedTuple):
-    """A unit as a multiple of its ``base``. Units with the same base can be converted into each other."""
+    """A unit of measurement, defined as a multiple of a base unit. For example, ``ms`` is 0.001 ``s``.
+
+    Units with the same ``base`` can be converted into each other.
+    """
 
     size: float
     name: str

@@ -32,10 +32,10 @@ DELAY = 120.0
 
 
 class CloudWatchMetrics(Value):
-    """A ``MetricSource`` that reads CloudWatch metrics and averages each one over the group members that have data.
+    """A ``MetricSource`` that reads CloudWatch metrics for a group of resources, such as EC2 instances.
 
-    Each metric has a dimension that contains ``$members``, which is replaced by a member's name. ``regions`` limits the
-    regions to read from.
+    Each metric has a dimension that contains ``$members``, which is replaced by each resource's name in turn. The
+    values are then averaged over the resources that have data. ``regions`` limits the regions to read from.
     """
 
     lists: AwsLists
@@ -51,7 +51,7 @@ class CloudWatchMetrics(Value):
         return "CloudWatch"
 
     def read(self, groups: Sequence[Members], buckets: Buckets) -> list[list[ByLabels]]:
-        """For each group, return one series per metric.
+        """Read every metric for each group of resources, and return the group's average as a time series.
 
         Raises:
             Forbidden, PlatformError: the response is missing or incomplete.
@@ -73,8 +73,8 @@ class CloudWatchMetrics(Value):
     def _client(self, scope: str) -> RegionClient:
         """Return the client for the AWS region to read metrics from.
 
-        The target's own region (``scope``) is preferred. If the target is not in AWS, ``regions`` must match exactly
-        one region.
+        Use the region of the fault's target (``scope``) if ``regions`` includes it. Otherwise, as for a target outside
+        AWS, ``regions`` must match exactly one region.
         """
         wanted = Scopes((self.regions,))
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]

@@ -1,6 +1,7 @@
-"""Reject metrics that are raw counters.
+"""Reject counter metrics that are used without ``rate()``.
 
-A counter grows with uptime and resets to 0 on a restart, so a member that restarted would look healthier than the rest.
+A counter grows with uptime and resets to 0 on a restart, so a pod or instance that restarted would look healthier than
+the rest.
 """
 
 from __future__ import annotations
@@ -49,13 +50,13 @@ def refuse_counter(
     the values are ambiguous, ``find_counter`` is called to look up the metric's type on the server.
 
     Raises:
-        UsageError: the metric looks like a counter for both the affected and the unaffected members.
+        UsageError: the metric looks like a counter in both series.
     """
     groups = (affected, unaffected)
     if not all(_rises(values) >= FEWEST for values in groups):
         return
     if all(_rises(values) >= ENOUGH and _is_whole(values) for values in groups):
-        fix = "compare its rate() instead. If it is a gauge, divide it by 1e6, because this check only flags integers"
+        fix = "compare its rate() instead. If it is really a gauge, divide it by 1e6 (this check skips non-integers)"
         raise UsageError(f"{name} looks like a counter, which grows with uptime: {fix}")
     if counter := find_counter():
         fix = f"compare rate({counter}{{...}}[1m]) instead"

@@ -1,4 +1,4 @@
-"""Recognise exports that the judge does not read directly, and suggest a command that converts each format."""
+"""Recognise metrics files from tools such as Datadog that the judge cannot read, and suggest how to convert them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from simian_army.core.values import Value
 
 
 class Export(Value):
-    """An export format: a ``pattern`` that matches the start of a file, and a ``command`` that converts the file."""
+    """Another tool's file format, which must be converted before the judge can read it.
+
+    ``pattern`` matches the start of such a file, and ``command`` is the shell command that converts it.
+    """
 
     name: str
     pattern: str

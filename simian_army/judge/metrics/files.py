@@ -24,7 +24,8 @@ SHIFTED = "the files cover different periods, so differences in conditions such 
 class FileSeries(Value):
     """The metrics from two files, resampled into the same time buckets.
 
-    ``buckets`` are the time buckets of the ``affected`` series. ``notes`` explain how the files were interpreted.
+    If the files cover different periods, ``buckets`` has the times from the ``affected`` file. ``notes`` explain how
+    the files were interpreted.
     """
 
     affected: Mapping[str, list[float | None]]
@@ -34,7 +35,9 @@ class FileSeries(Value):
 
 
 def read_files(affected: Path, unaffected: Path) -> FileSeries:
-    """Read and align the metrics of two files. A metric that is in only one file has no data in the other.
+    """Read the metrics from two files, and resample them into matching time buckets.
+
+    If one file lacks a metric, its series for that metric is filled with None.
 
     Files that cover different periods are aligned at their first samples.
 
@@ -85,7 +88,10 @@ def _match_names(new: Table, old: Table) -> list[dict[str, Sequence[Sample]]]:
 
 
 def _common_unit(name: str, samples: Sequence[Sample]) -> Unit:
-    """Return the smallest unit that a metric's values use, so that an absolute threshold is never too lenient."""
+    """Return the unit to convert a metric's values to: the smallest one in use, such as ``ms`` rather than ``s``.
+
+    An absolute threshold is interpreted in this unit, so choosing the smallest ensures that it is never too lenient.
+    """
     examples = {sample.unit: sample for sample in reversed(_with_values(samples)) if sample.value or sample.unit.base}
     smallest = min(examples, default=PLAIN)
     for unit, sample in examples.items():

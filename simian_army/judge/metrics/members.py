@@ -22,7 +22,7 @@ _SUFFIXES = ("", "-0", "-x2kqp", "-7c9d5b6f48-x2kqp")
 
 
 class Members(Value):
-    """The names of a group's members, and their scope, such as a namespace.
+    """The names of the pods or instances on one side of a comparison, and their ``scope``, such as a namespace.
 
     If ``are_patterns`` is True, ``*`` in a name is a wildcard.
     """
@@ -33,10 +33,11 @@ class Members(Value):
 
 
 def parse_members(text: str) -> Query:
-    """Parse a query that contains ``$members``, and optionally ``$namespace``.
+    """Parse a PromQL query that contains the placeholder ``$members``, and optionally ``$namespace``.
 
     Raises:
-        ValueError: ``$members`` is missing, or is in a position where a member's name could alter the query's meaning.
+        ValueError: ``$members`` is missing, or is in a position where a substituted pod or instance name could alter
+            the query's meaning.
     """
     example = 'add a matcher such as {pod=~"$members"}'
     if MEMBERS not in text:
@@ -50,7 +51,11 @@ def parse_members(text: str) -> Query:
 
 
 def fill_members(query: Query, members: Members) -> str:
-    """Return the query text with ``$members`` and ``$namespace`` replaced for this group."""
+    """Return the query text with its placeholders filled in.
+
+    ``$members`` becomes a regular expression that matches the given pod or instance names, and ``$namespace`` becomes
+    their scope.
+    """
 
     def put(part: Placeholder, name: str) -> str:
         return ".*".join(map(part.put, name.split("*"))) if members.are_patterns else part.put(name)

@@ -55,7 +55,11 @@ _PART = re.compile(r"(.+)_(?:bucket|count|sum)")
 
 
 class PrometheusMetrics(Value):
-    """A ``MetricSource`` that runs one PromQL query per metric, with ``$members`` replaced for each group."""
+    """A ``MetricSource`` that reads from Prometheus, with one PromQL query per metric.
+
+    Each query runs once for each group being compared, with ``$members`` replaced by that group's pod or instance
+    names.
+    """
 
     server: ProbeServer
     queries: tuple[Query, ...]
@@ -73,7 +77,7 @@ class PrometheusMetrics(Value):
         return tuple(query.text for query in self.queries)
 
     def read(self, groups: Sequence[Members], buckets: Buckets) -> list[list[ByLabels]]:
-        """Run each query for each group of members being compared, and return the resulting time series.
+        """Run every query for each group of pods or instances, and return the time series by group and query.
 
         Raises:
             UsageError, PlatformError: a query is invalid or failed.

@@ -1,4 +1,4 @@
-"""Read metric samples for the affected and unaffected members from a server, in order and without duplicates."""
+"""Read metric samples for the affected and unaffected pods or instances, in order and without duplicates."""
 
 from __future__ import annotations
 
@@ -14,10 +14,14 @@ from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series
 
 RETRIES = 2
-"""How many samples the reader may fall behind before it stops retrying a failed query and records them as missing."""
+"""A failed query is retried until this many samples are overdue. Those samples are then recorded as missing."""
 
 Sample: TypeAlias = tuple[float, Series, Series]
-"""One sample of all metrics: (Unix start time, values for affected members, values for unaffected members)."""
+"""One sample of all metrics, as ``(Unix start time, affected, unaffected)``.
+
+``affected`` has one value per metric for the pods or instances that the fault affects, and ``unaffected`` has the same
+for the others.
+"""
 
 
 class MetricSource(Protocol):
@@ -40,7 +44,7 @@ class MetricSource(Protocol):
         ...
 
     def read(self, groups: Sequence[Members], buckets: Buckets) -> Sequence[Sequence[ByLabels]]:
-        """Run each query for each group of members being compared, and return the resulting time series.
+        """Run every query for each group of pods or instances, and return the time series by group and query.
 
         Raises:
             SimianError: a query failed.
@@ -53,9 +57,9 @@ class MetricSource(Protocol):
 
 
 class SampleReader(Struct):
-    """Reads the samples of one run, ``every`` seconds apart.
+    """Reads metric samples from a server during one run. ``every`` is the sampling interval, in seconds.
 
-    - ``next``: the start of the next sample. ``pairs``: the series to compare, one pair per metric.
+    - ``next``: the Unix time at which the next sample starts. ``pairs``: the series to compare, one pair per metric.
     - ``problem``: why the last query failed; empty if it succeeded.
     """
 

@@ -26,7 +26,10 @@ VECTOR = "(... or vector(0)) / ..."
 """The PromQL idiom that returns 0 when an error series does not exist yet."""
 
 Releases: TypeAlias = tuple[str, str]
-"""The selectors for the new and the old release's metrics."""
+"""The two releases to compare, as ``(new, old)``.
+
+Each is a value that selects the release's metrics, such as a label value or a file name.
+"""
 
 
 class Measured(Value):
@@ -71,7 +74,7 @@ class Measured(Value):
         return is_series and {*self.affected[name], *self.unaffected[name]} in ({None}, {0})
 
     def hints(self, names: Sequence[str]) -> Iterator[str]:
-        """Find the first of these metrics that has missing data, and yield a hint on what the user can do about it."""
+        """Yield advice on how to handle missing data, but only for the first of these metrics that has gaps."""
         for name in (name for name in names if not self.is_idle(name)):
             pair = zip(self.releases, (self.affected[name], self.unaffected[name]), strict=True)
             gaps = [release for release, series in pair if any(value is None for value in series)]

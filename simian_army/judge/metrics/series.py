@@ -1,4 +1,4 @@
-"""Resample series into equal buckets, and pair up the series of the affected and unaffected members.
+"""Resample time series, and match each series from the affected pods or instances with one from the unaffected ones.
 
 A query such as ``max by (path) (latency)`` returns one series per path. Each counts as a separate metric.
 """
@@ -62,9 +62,9 @@ class Buckets(Value):
 
 
 class Pair(Value):
-    """Identifies a series to compare, by query index and labels.
+    """Identifies a time series that is compared between the affected and the unaffected group.
 
-    ``labels`` is None if the query has only one series.
+    ``query`` is the index of the query that returns the series. ``labels`` is None if that query returns only one.
     """
 
     query: int
@@ -103,9 +103,9 @@ def without_gaps(series: Series, missing: float | None) -> Series:
 def pairs(
     names: Sequence[str], affected: Sequence[ByLabels], unaffected: Sequence[ByLabels], queries: Sequence[str] = ()
 ) -> list[Pair]:
-    """Return the series to compare, given each query's name and its results for the affected and unaffected members.
+    """Match up the time series of the affected and the unaffected group, and return the pairs to compare.
 
-    ``queries`` holds the PromQL text of each query.
+    Each argument has one item per query: its name, its results for each group, and its PromQL text.
 
     Raises:
         UsageError: the series of a query have no labels in common, or there are too many series.

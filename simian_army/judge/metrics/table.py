@@ -16,7 +16,10 @@ from simian_army.judge.metrics.rows import EXAMPLE, Row, read_rows, time_columns
 
 REMARKS = ("note", "remark", "comment", "annotation", "description")
 MEMBERS = ("host", "hostname", "instance", "node", "pod")
-"""Columns with these names (or their plurals) identify a pod or host. Rows that differ only in them are averaged."""
+"""The names of columns that identify a pod or host. Plurals are recognised too.
+
+Rows that have the same timestamp but come from different pods or hosts are averaged.
+"""
 
 METRIC_NAMES = ("metric", "metric_name", "__name__", "series", "query")
 """Text columns with these names identify what a row measures."""
@@ -24,7 +27,8 @@ METRIC_NAMES = ("metric", "metric_name", "__name__", "series", "query")
 _VALUE = re.compile(r"[^\w]{0,3}([0-9]|(true|false|yes|no|inf|infinity)$)", re.IGNORECASE)
 """Matches a cell that looks like a number or a boolean.
 
-A column with such a cell is never skipped as text, because skipping a metric could hide a regression.
+Text columns are ignored, but a column that has even one such cell is treated as a metric, because ignoring it could
+hide a regression.
 """
 
 _TIMESTAMP = re.compile(r"[12][0-9]{9}([0-9]{3})?")
@@ -143,9 +147,10 @@ def _samples(name: str, column: Sequence[tuple[str, float, str]], marks: set[str
 
 
 def _decimal_mark(cell: str, proven: set[str], separator: str) -> str:
-    """Return a cell's decimal separator: the one that other cells use, or else the usual one for this CSV dialect.
+    """Return the decimal separator to assume for an ambiguous cell such as ``1,234``, or an empty string if unknown.
 
-    The result is empty if neither is known.
+    If the unambiguous cells agree on a separator (``proven``), use that. Otherwise use the conventional one, provided
+    that the cell contains it: a comma in a semicolon-separated file, and a point in any other.
     """
     if len(proven) == 1:
         return next(iter(proven))

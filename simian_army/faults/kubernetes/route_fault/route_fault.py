@@ -81,7 +81,7 @@ class RouteFault(KubernetesFault):
     )
 
     def blast_radius(self, fault: Fault) -> BlastRadius:
-        """Every pod behind the Services to which the routes lead."""
+        """Return selectors for the pods behind every Service that the routes send requests to."""
         try:
             return pods_behind(fault, self._services(fault, ROUTES[fault.target.kind](read_target(self.port, fault))))
         except Refused:
@@ -147,7 +147,7 @@ class RouteFault(KubernetesFault):
         routes, wanted = ROUTES[fault.target.kind](obj), (fault.undo or {}).get("fault")
         faults = [field.value for field in routes.fault_fields()]
         count = sum(value == wanted for value in faults)
-        in_place = f"{count} of {len(faults)} fault injection fields have the injected value"
+        in_place = f"the fault is set in {count} of the resource's {len(faults)} fault injection fields"
         if not count or not marks.is_marked(obj):
             return marks.marked_evidence(in_place, is_changed=bool(count), is_marked=marks.is_marked(obj))
         conditions = routes.conditions()
@@ -197,7 +197,7 @@ def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch
         else "the injected fault is not present"
     )
     kept = (
-        f"; {len(fields) - len(removed)} set by another user or controller and left as is"
+        f"; faults set by another user or controller were left in place ({len(fields) - len(removed)})"
         if len(removed) < len(fields)
         else ""
     )

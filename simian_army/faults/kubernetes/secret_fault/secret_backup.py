@@ -82,10 +82,10 @@ def delete_backup(secrets: SecretsPort, target: Target, mark: Mark) -> None:
 
 
 class LeftoverBackups(Value):
-    """Finds backup Secrets that were left behind after all of a fleet's faults ended.
+    """Finds the backup Secrets that ``secret-fault`` has left behind once all of a fleet's faults have ended.
 
-    Only metadata is read, never a Secret's values. In the results of ``finder``, the ``SOURCE_ANNOTATION`` annotation
-    appears among the labels.
+    ``finder`` lists only metadata, and never reads a Secret's values. It returns each backup's ``SOURCE_ANNOTATION``
+    annotation as if it were a label.
     """
 
     finder: Finder

@@ -55,7 +55,10 @@ TYPES = (
     "kubernetes.io/dockercfg",
     "kubernetes.io/dockerconfigjson",
 )
-"""The supported Secret types. Others are used by Ingresses, Helm or Kubernetes, so their blast radius is unknown."""
+"""The Secret types that this fault supports.
+
+Other types are used by Ingresses, Helm or Kubernetes itself, so there is no way to know what a change would affect.
+"""
 
 _UNKNOWN_VALUE = "?"
 """Stands in for the original value until the backup is read. It is not valid base64, so no real value equals it."""
@@ -150,8 +153,9 @@ class SecretFault(KeyFault):
     def _revert_without_backup(self, fault: Fault, mark: Mark, secret: Json | None) -> Evidence:
         """Finish a revert when the backup is missing or modified, or the Secret itself has been deleted.
 
-        The original value cannot be restored, so this only removes the fault's mark from the Secret. If the Secret may
-        still contain the injected value, the revert fails and asks the user to restore the value manually.
+        The original value cannot be restored, so this only removes the annotation that marks the fault on the Secret.
+        If the Secret may still contain the injected value, the revert fails and asks the user to restore the value
+        manually.
         """
         undo = fault.undo or mark.undo
         change = self.change(undo)
@@ -195,7 +199,10 @@ def _backup_place(fault: Fault, mark: Mark) -> str:
 
 
 def _is_original_back(change: KeyChange, secret: Json | None) -> bool:
-    """Return whether the backup is obsolete: everything that the fault overwrote is restored, or the Secret is gone."""
+    """Return whether everything that the fault overwrote has been restored, so that the backup is no longer needed.
+
+    Also return True if the Secret has been deleted.
+    """
     if secret is None:
         return True
     value = value_at(secret, change.path)
