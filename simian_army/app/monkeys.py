@@ -100,9 +100,9 @@ def _load_monkey(
 def selectors_of(
     section: schema.MonkeyEntry, fleet: Sequence[schema.MonkeyEntry]
 ) -> tuple[tuple[Selector, ...], tuple[str, ...]]:
-    """Return the selectors that find a monkey's targets, and the kinds of target that are optional.
+    """Return the selectors that find a monkey's targets, and the target kinds that the monkey can do without.
 
-    If targets of an optional kind cannot be listed, a run continues without them.
+    If one of those optional kinds cannot be listed, a run continues with the other kinds.
 
     Raises:
         PluginError: the monkey or one of its faults is not installed.
@@ -128,7 +128,7 @@ def _affected_kinds(section: schema.MonkeyEntry) -> Sequence[str]:
 
 
 def _pace(section: schema.MonkeyEntry) -> Pace | None:
-    """Return how often each group gets a fault, if that is configured."""
+    """Return how often the monkey should target each workload, or None if it has no ``each_group`` setting."""
     if section.each_group is None:
         return None
     mean, least = section.each_group.mean, section.each_group.least
@@ -180,7 +180,9 @@ def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
 
 
 def next_runs(context: Context) -> Mapping[str, datetime]:
-    """Return each monkey's next run outside the blackouts, soonest first. Calendar blackouts are ignored.
+    """Return the time of each monkey's next run, soonest first.
+
+    Runs that fall in a fixed blackout window are skipped. Blackouts from external calendars are not taken into account.
 
     The times are derived from the configuration and the fleet key, so an agent with the same monkeys and blackouts
     computes the same times.

@@ -27,7 +27,10 @@ This includes time for a notifier to import its library on first use.
 
 
 def subscriptions_of(loaded: LoadedConfig, count: Callable[[str], None], clock: Clock) -> Sequence[Subscription]:
-    """Return a subscription for each ``notices`` entry. ``count`` is called with each notification's result."""
+    """Load the notifiers under ``notices``, and subscribe each one to the events that it is configured for.
+
+    ``count`` is called with the result of each notification: "sent", "retried", "failed" or "dropped".
+    """
     subscriptions = []
     for section in loaded.settings.notices:
         notifier = _load_notifier(section.use, section.with_)

@@ -53,9 +53,10 @@ class ConnectedPlatforms(Value):
 def connect(
     loaded: LoadedConfig, clock: Clock, closing: ExitStack, time_left: Callable[[], float] = lambda: float("inf")
 ) -> ConnectedPlatforms:
-    """Connect to every configured platform, and register its cleanup with ``closing``.
+    """Connect to every configured platform. The connections are closed when ``closing`` exits.
 
-    ``time_left`` returns how many more seconds a platform may spend on a change that takes many requests.
+    ``time_left`` returns the number of seconds for which the agent may still make changes. Long operations, such as
+    evicting many pods, call it to decide whether to continue.
 
     Raises:
         ConfigError: a platform cannot be used as configured.
@@ -115,7 +116,7 @@ class _Connector(Value):
         self.closing.callback(platform.close)
         if section.server and not is_same_server(platform.client.host, section.server):
             problem = f"context {section.context} points to {platform.client.host}, not to {section.server}"
-            hint = "use a context for the configured server, or change this setting if the context is correct"
+            hint = "use a context that points to the expected server, or update this setting if the context is correct"
             raise ConfigError([self.loaded.mistake("platforms.kubernetes.server", problem, hint)])
         return platform
 

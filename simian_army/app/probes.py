@@ -1,4 +1,8 @@
-"""Build the configured probes, for the `probes` guard and for steady states."""
+"""Build the configured probes (health checks).
+
+The `probes` guard uses them to decide whether a fault is safe. Steady-state monitors use them to measure whether the
+system stays healthy during a fault.
+"""
 
 from __future__ import annotations
 
@@ -110,7 +114,11 @@ class ProbeFactory(Value):
 
 
 def probes_guard(factory: ProbeFactory, runner: ProbeRunner) -> ProbesGuard:
-    """Return the `probes` guard, which also checks a monkey's steady state before each fault."""
+    """Create the guard that denies faults while a health probe is failing.
+
+    It checks the probes in ``safety.probes``. Before each fault, it also checks the monkey's ``steady_state`` probes,
+    except those that tolerate failures.
+    """
     settings = factory.reader.loaded.settings
     probes = [
         ConfiguredProbe(name, factory.create(name), frozenset(section.monkeys), section.held)

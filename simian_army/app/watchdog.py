@@ -43,10 +43,10 @@ def watchdog_client(
     stopping: threading.Event,
     start_watchdog: Callable[[], None] | None = None,
 ) -> WatchdogClient:
-    """Return the agent's client for the watchdog.
+    """Return the client that the agent uses to register faults with the watchdog.
 
-    Outside a cluster, a watchdog is started for the first fault that will need reverting, either by calling
-    ``start_watchdog`` or as a separate process. In a cluster, the watchdog is a Deployment.
+    In a cluster, the watchdog is a separate Deployment. Elsewhere, the client starts a watchdog just before the first
+    fault that will need reverting: it calls ``start_watchdog`` if given, and otherwise spawns a process.
     """
     records = record_store(context.loaded, connected.platforms)
     if start_watchdog is None and isinstance(records, FileRecordStore):

@@ -72,7 +72,7 @@ def open_agents_server(fleet: Fleet) -> AbstractContextManager[str]:
 def open_web_server(
     loaded: LoadedConfig, comparisons: Mapping[str, NamedComparison], more: Sequence[BaseRoute] = ()
 ) -> Iterator[str]:
-    """Serve at the configured address, and yield the server's URL; empty if the server is disabled.
+    """Serve the HTTP API at the configured address, and yield its URL. If the API is disabled, yield "".
 
     Raises:
         ConfigError: the address cannot be used.

@@ -125,9 +125,9 @@ def _ledgerless_revert(
 
 
 def _secret_backups(kubernetes: Kubernetes) -> list[LeftoverBackups]:
-    """Return a list with one object, which finds the backup copies of Secrets that faults have left behind.
+    """Return a finder for the Secret backups that faults have left behind, as a one-item list.
 
-    Return an empty list if no configured fault changes Secrets. In that case, no backups exist, and this process has no
+    The list is empty if no configured fault changes Secrets. In that case, no backups exist, and this process has no
     permission to list Secrets.
     """
     settings = kubernetes.settings

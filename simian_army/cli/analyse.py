@@ -1,4 +1,4 @@
-"""``simian analyse``: record why a run failed, which unblocks faults and releases for its workload."""
+"""``simian analyse``: record why a run failed, so that its workload can be tested and released again."""
 
 from __future__ import annotations
 
@@ -132,7 +132,10 @@ def _read_file(file: Path, run: str) -> list[dict[str, str]]:
 
 
 def _ask(context: Context, run: str) -> list[dict[str, str]]:
-    """Prompt for up to five causes, stopping at the first empty one. Ctrl-C saves the input so far to a file."""
+    """Ask the user why the run failed, and return up to five causes, each with a remedy and an owner.
+
+    An empty cause ends the list. If the user presses Ctrl-C, the answers so far are saved to a file.
+    """
     for event in context.ledger.query(run=run, phase=Phase.JUDGED):
         data = OutcomeData.of(event)
         output.note(f"{data.fault} on {data.target.name}: {data.outcome}, {data.detail}")

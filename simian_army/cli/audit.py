@@ -212,11 +212,11 @@ def _find_events(
 
 
 def _find_targets(ledger: SqlLedger, name: str, run: str, since: datetime | None) -> set[tuple[str, str]]:
-    """Find the targets whose events concern the named target or workload, even if it has since been deleted.
+    """Resolve the ``--target`` name to the (target ID, run ID) pairs whose events should be shown.
 
-    Return (target ID, run ID) pairs. A direct match has an empty run ID, which means all runs. An indirect match, such
-    as a node whose fault affected the workload, has the ID of that fault's run. ``run`` and ``since`` narrow the
-    search.
+    The name is looked up in the ledger, so deleted targets are found too. A target that matches the name, such as one
+    of the workload's pods, is paired with "", meaning all runs. A target whose fault affected the workload indirectly,
+    such as a node, is paired with that fault's run. ``run`` and ``since`` narrow the search.
     """
     if any(ledger.read({"target": name})):
         return {(name, "")}
@@ -322,7 +322,7 @@ def _configuration_text(event: AuditEvent) -> str:
 def _end_text(event: AuditEvent) -> str:
     """Describe how a fault ended without a revert."""
     data = EndData.of(event)
-    return f"closed by force: {data.reason}" if data.is_forced else f"the fault is over: {data.detail}"
+    return f"force-closed: {data.reason}" if data.is_forced else f"the fault is over: {data.detail}"
 
 
 def _answer_text(event: AuditEvent) -> str:
@@ -348,7 +348,7 @@ def _conclusion_text(event: AuditEvent) -> str:
 
 
 def _finding_text(event: AuditEvent) -> str:
-    """Describe a finding. A finding from a read-only monkey is prefixed with its state, such as ``problem``."""
+    """Return a finding's text. If a read-only monkey recorded a state for it, add a prefix such as "problem:"."""
     data = FindingData.of(event)
     kind = f"{STATES.get(data.state, 'problem')}: " if data.state else ""
     return f"{kind}{data.detail}"
@@ -364,7 +364,10 @@ def _analysis_text(event: AuditEvent) -> str:
 
 
 def _result_text(event: AuditEvent) -> str:
-    """Describe a fault's outcome. For a pass, give the target's recovery time if known; otherwise, give the details."""
+    """Describe a fault's outcome, for example "outcome: recovered after 12 s".
+
+    If the test did not pass, or the recovery time is unknown, the event's details are shown instead.
+    """
     data = OutcomeData.of(event)
     word = outcome_word(event)
     if word != "passed":

@@ -153,7 +153,7 @@ def _check_address(context: Context) -> Iterator[Evidence]:
 
 
 def _check_halts(loaded: LoadedConfig, context: Context) -> Iterator[Evidence]:
-    """Check that every source of fleet-wide halts is readable, and report any halt that is set."""
+    """Check that fleet-wide halts can be read from each source, such as the ledger, and report any that are set."""
     with open_halts(loaded, context) as halts:
         answers = [answer for answer in halts.survey() if not answer.source.platform]
     for answer in answers:
@@ -180,7 +180,7 @@ def _check_platforms(app: App) -> Iterator[Evidence]:
 
 
 def _check_health(app: App) -> Iterator[Evidence]:
-    """Try out the configured health probes and metric comparisons (``judge``), as is done before each fault.
+    """Check that the configured health probes and metric comparisons work, by running them as before a real fault.
 
     Probes that need a specific target are skipped.
     """

@@ -116,7 +116,10 @@ class LazyCommands(TyperGroup):
         return list(COMMANDS)
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
-        """Import and return a command. Its module defines a function named after it, or an ``app`` with subcommands."""
+        """Import the module ``cli/<cmd_name>.py`` and return its command, or None if the name is unknown.
+
+        The module must define either a function named ``cmd_name``, or a Typer ``app`` with subcommands.
+        """
         del ctx
         if cmd_name not in COMMANDS:
             return None
@@ -131,7 +134,10 @@ class LazyCommands(TyperGroup):
         return command
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        """Resolve the command name. For an unknown name, fail and suggest a similar command that is safe to run."""
+        """Look up the command that the user typed. If it does not exist, fail with a "did you mean" hint.
+
+        The hint never suggests a command that would be dangerous to run by mistake.
+        """
         # commands that were renamed still work under their released names
         args = [older_names.COMMANDS.get(args[0], args[0]), *args[1:]]
         if args[0] not in COMMANDS and not args[0].startswith("-") and not ctx.resilient_parsing:
@@ -203,7 +209,7 @@ def simian(
     version: Version = False,
     config: Annotated[
         list[Path] | None,
-        typer.Option("-c", "--config", metavar="FILE", help="The configuration file, for any command."),
+        typer.Option("-c", "--config", metavar="FILE", help="The configuration file for the command."),
     ] = None,
 ) -> None:
     """Inject faults into Kubernetes, AWS and toxiproxy, revert them safely, and explain every denial."""

@@ -45,7 +45,7 @@ COLORS = {"error": "red", "warning": "yellow", "info": "cyan"}
 FEW = 2
 """With up to this many targets, findings are listed per target. With more, they are grouped by rule."""
 NAMED = 8
-"""The maximum number of targets to name for each rule; the rest are only counted."""
+"""The maximum number of targets to list under each rule. Any others are summarised as a count."""
 
 
 NO_FILE = (
@@ -249,7 +249,10 @@ def _short_name(target: Target) -> str:
 
 
 def _reasons(findings: Sequence[Finding]) -> Mapping[str, str]:
-    """Return the rationale of each rule. For a custom rule, use the text of its first finding."""
+    """Map each rule's name to a text that explains why the rule matters.
+
+    Custom rules have no such text, so the message of the rule's first finding is used instead.
+    """
     return {finding.rule: finding.detail for finding in reversed(findings)} | REASONS
 
 

@@ -57,7 +57,10 @@ def serve_console(
         watcher = ConfigWatcher(loaded, read_config, _note_refusal, changed.append, on_return=lambda: None)
         with open_context(loaded) as context, open_console(context, game_days=files, port=port) as url:
             may = "view, stop and start" if loaded.settings.console.start else "view and stop"
-            output.say(f"The console for {loaded.settings.fleet} is at {url}/ and lets you {may} faults. Ctrl-C quits.")
+            output.say(
+                f"Serving the console for {loaded.settings.fleet} at {url}/ "
+                f"(you can {may} faults). Press Ctrl-C to quit."
+            )
             if browser and is_first:
                 open_in_browser(f"{url}/")
             while not changed and not context.clock.wait(stop, EVERY):

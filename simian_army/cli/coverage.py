@@ -38,7 +38,7 @@ def coverage(
         typer.Option(
             "--fail-under",
             metavar="PERCENT",
-            help="Exit with code 1 if the percentage of opted-in workloads with a current result is below this value.",
+            help="Exit with code 1 if less than this percentage of opted-in workloads have an up-to-date result.",
         ),
     ] = None,
     file: Annotated[

@@ -167,9 +167,9 @@ def _fire(app: App, monkey: str, meanwhile: Callable[[], None] | None = None) ->
 
 
 def _hold(app: App, monkey: str, done: str, meanwhile: Callable[[], None] | None = None) -> None:
-    """Inject a temporary fault, and print a line when it has been reverted.
+    """Run a monkey that injects a temporary fault, wait for the revert, and print what happened.
 
-    ``done`` is the label of the line that reports the injection. If ``done`` is empty, that line is omitted.
+    ``done`` is the word that describes the injection, such as "cordoned". If it is empty, only the revert is printed.
     """
     outcome = _fire(app, monkey, meanwhile)
     for event in _events(app, outcome, Phase.INJECTED) if done else ():

@@ -30,8 +30,8 @@ def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json:
 
     The halt is recorded in the ledger or, if that is unavailable, in a file that the agent watches. If halt.namespace
     is set, the halt is also written to a ConfigMap, so that it reaches an in-cluster agent that has its own ledger.
-    Exit code 1 means that a fleet is not halted, or that an active fault is in a different cluster, account or server
-    than the configured one.
+    Exit code 1 means that a fleet could not be halted, or that a fault cannot be reverted from here because it is in
+    another cluster, account or server.
     """
     paths = as_paths(config)
     if is_several(paths):

@@ -23,7 +23,7 @@ fleet: my-fleet                # any name; it labels everything that Simian Army
 dry_run: true
 timezone: UTC                  # for schedules and blackouts, for example Europe/Berlin
 ledger: sqlite:///simian.db
-key: ${file:simian.key}        # signs fault marks and the ledger; back it up, and do not commit it
+key: ${file:simian.key}        # signs the ledger and fault annotations or tags; back it up, and do not commit it
 platforms:
   kubernetes:
     context: my-context        # as in `kubectl config get-contexts`, or in-cluster
@@ -116,10 +116,10 @@ def _write_to_secret(name: str, field: str, copy_in: str) -> str:
 
 
 def write_key(port: SecretsPort, namespace: str, name: str, field: str, copy_in: str = "") -> str:
-    """Write a fleet key into a Secret that does not have one yet, and return a message describing the outcome.
+    """Store the fleet's signing key in a Secret, unless the Secret already has one. Return a message for the user.
 
-    ``copy_in`` names a namespace for a backup of the key. If the fleet's namespace is deleted while faults are active,
-    a reinstalled agent gets the same key from the backup, and so recognises those faults as its own.
+    If ``copy_in`` is given, the key is backed up in that namespace. The backup matters if the fleet's namespace is
+    deleted while faults are active: a reinstalled agent needs the same key to recognise those faults as its own.
 
     Raises:
         UsageError: the Secret does not exist.

@@ -109,7 +109,7 @@ def judge(
     fatal: Annotated[
         str | None,
         typer.Option(
-            "--fatal", metavar="TIMES", help="Fail if a single metric is this many times worse. Defaults to 3x."
+            "--fatal", metavar="TIMES", help="Fail if any one metric gets worse by this factor. Defaults to 3x."
         ),
     ] = None,
     header: Annotated[
@@ -140,7 +140,7 @@ def judge(
         typer.Option(
             "--release",
             metavar="NAME",
-            help="The new release's name in the history. Use this if NEW is the same for every release.",
+            help="The new release's name in the history. Use this if NEW is a generic name, such as canary.",
         ),
     ] = None,
     previous: Annotated[
@@ -197,7 +197,10 @@ def judge(
 
 
 def answer(compared: Compared, report: Path | None, more: str, *, as_json: bool) -> int:
-    """Write the report, print the result, and return the exit code. ``more`` is advice on getting more samples."""
+    """Write the report, print the comparison, and return the exit code.
+
+    ``more`` is what to suggest comparing if the result is inconclusive, such as "files that cover a longer period".
+    """
     if report:
         from simian_army.report.comparison_page import write_page
 
@@ -274,7 +277,7 @@ def _named(queries: Sequence[str], releases: Releases) -> dict[str, str]:
             example = 'add a matcher such as {version="$members"}'
             raise UsageError(f"the query {name} does not distinguish {releases[0]} from {releases[1]}: {example}")
         if counter := raw_counter(query):
-            raise UsageError(f"{counter} resets to 0 when a process restarts: compare rate({counter}{{...}}[1m])")
+            raise UsageError(f"{counter} is a counter that resets on restart: use rate({counter}{{...}}[1m]) instead")
         found[name] = query
     return found
 
@@ -308,7 +311,7 @@ def _parse_missing(text: str) -> float:
     except ValueError:
         value = math.nan
     if not math.isfinite(value):
-        raise ValueError(f"{quoted(text)} is not a number: for example, use 0 for an error counter with no data yet")
+        raise ValueError(f"{quoted(text)} is not a number: use a value such as 0 for the missing samples")
     return value
 
 

@@ -40,7 +40,10 @@ from simian_army.engine.outcome import Candidates
 SHOWN = 10
 """The text output lists at most this many runs per monkey, and this many target groups."""
 GROUPS = 100
-"""The maximum number of extra workloads to check against the guards, beyond those that the planned runs select."""
+"""The maximum number of unselected workloads that the plan checks against the guards.
+
+Checking workloads that no planned run selects improves the estimate of how often each workload gets a fault.
+"""
 LONGEST_REASON = 160
 """The maximum length of a denial reason, in characters. `simian why` prints the full text."""
 LONGEST_SEARCH = 15.0
@@ -64,7 +67,7 @@ def plan(
         raise UsageError("--json and --ical cannot be combined")
     with (
         open_context(read_config_for_reading(config)) as context,
-        output.working("reading the targets and planning ..."),
+        output.working("listing targets and planning runs ..."),
         build_fleet(context) as fleet,
     ):
         upcoming = _look_ahead(fleet, timedelta(days=days))
@@ -78,10 +81,10 @@ def plan(
 
 
 class UpcomingRuns(Value):
-    """The planned runs in a period. ``is_complete`` is False if planning stopped early.
+    """The runs that `simian plan` predicts for a period. ``is_complete`` is False if planning stopped early.
 
-    ``monkeys`` maps each monkey to a description of its selectors. ``frequencies`` estimates how often each group gets
-    a fault.
+    ``monkeys`` maps each monkey's name to a description of the targets that it selects. ``frequencies`` estimates how
+    often each workload will get a fault.
     """
 
     fleet: str
@@ -156,7 +159,7 @@ def _print(upcoming: UpcomingRuns) -> None:
     if any(run.faults for run in upcoming.runs):
         output.say(
             "Targets may differ if pods are replaced before a run. "
-            "A run is marked (estimate) if an earlier run will replace some pods."
+            "Runs marked (estimate) come after another run that will replace pods."
         )
     if not upcoming.is_complete:
         until = output.local(upcoming.until, upcoming.zone)
@@ -171,14 +174,15 @@ def _print(upcoming: UpcomingRuns) -> None:
 
 
 def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]) -> None:
-    """Print the runs of one monkey.
+    """Print one monkey's upcoming runs, and why any of its targets are not eligible.
 
-    ``explained`` prevents repetition: it maps each explanation printed so far to the monkey that it was printed for.
+    ``explained`` maps the explanations printed so far to their monkeys. If this monkey's explanation is the same as an
+    earlier one, the output refers to the earlier monkey instead of repeating it.
     """
     runs = upcoming.of(monkey)
     length = span(upcoming.until - upcoming.start)
     if monkey in upcoming.after_rollouts:
-        output.say(f"{monkey}: runs after rollouts, so its runs cannot be predicted", "bold")
+        output.say(f"{monkey}: triggered by rollouts, so its runs cannot be predicted", "bold")
         output.say(
             f"  this monkey selects {upcoming.monkeys[monkey]}; "
             f"`{simian('why TARGET')}` shows whether a fault is currently allowed"
@@ -200,7 +204,7 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
     _print_warnings(useful)
     if len(useful) > SHOWN:
         until = output.local(useful[-1].at, upcoming.zone)
-        output.say(f"  and {len(useful) - SHOWN} more, until {until}; --json lists all")
+        output.say(f"  and {len(useful) - SHOWN} more, until {until}; use --json to see them all")
     if useless := [run for run in runs if not (run.faults or run.reports_only)]:
         guards = ", ".join(row["guard"] for row in refusals(useless))
         reasons = f"denied by {guards}" if guards else "for the reasons below"
@@ -248,7 +252,10 @@ def _print_eligible(run: Forecast, selects: str, monkey: str, explained: dict[st
 
 
 def _print_denials(runs: Sequence[Forecast], *, halted: bool) -> None:
-    """Explain why guards deny faults in these runs. A fleet-wide halt is explained once, at the top of the plan."""
+    """Print which guards would deny faults in these runs, and why.
+
+    If the fleet is ``halted``, the halt is not explained again, because the plan already starts with that explanation.
+    """
     for row in refusals(runs, by_key=True):
         denied = f"{row['guard']} denies faults in {row['runs']} of {output.count(len(runs), 'run')}"
         if halted and row["guard"] == "halt":
@@ -271,14 +278,14 @@ def _print_frequencies(upcoming: UpcomingRuns) -> None:
     output.say(f"Faults per group{dry_run}, {ASSUMPTION}:", "bold")
     output.table(("group", "planned", "expected per week"), rows)
     if len(groups) > SHOWN:
-        output.say(f"and {len(groups) - SHOWN} more groups; --json lists all")
+        output.say(f"and {len(groups) - SHOWN} more groups; use --json to see them all")
 
 
 def refusals(runs: Sequence[Forecast], *, by_key: bool = False) -> list[dict[str, Any]]:
-    """Return one row per guard, with the number of faults that it denies and the number of runs in which it does so.
+    """Summarise the denials in these runs as one row per guard, most frequent first.
 
-    Each row includes one example, and the most frequent denials come first. A guard can enforce several settings. With
-    ``by_key``, each setting gets its own row, so that all the limits that cause denials are visible.
+    A row has the number of denied faults, the number of runs affected, and one example. With ``by_key``, a guard that
+    enforces several settings gets one row per setting, so that the user can see every limit that was hit.
     """
     in_runs, counts = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
     examples: dict[tuple[str, str], dict[str, str]] = {}

@@ -59,7 +59,10 @@ def plugins(
 
 
 def _built_in_guards() -> Iterator[Plugin]:
-    """Yield the built-in guards as plug-in entries. They have no parameters, only settings in the configuration."""
+    """Yield a ``Plugin`` for each built-in guard, so that the guards can be listed with the installed plug-ins.
+
+    No parameters are listed, because these guards are controlled by ordinary configuration settings.
+    """
     origin = f"{OURS} {version(OURS)}"
     for guard in (*BUILT_IN, *STEPS):
         yield Plugin("guard", str(guard.name), origin, about=first_paragraph(guard))
@@ -107,7 +110,7 @@ def _undo(plugin: Plugin) -> Iterator[str]:
         over = "ends when the platform finishes the operation" if plugin.options.effect_takes else "is momentary"
         yield f"The fault {over}, so there is nothing to revert."
     elif about:
-        yield f"Held, then reverted: {_restored(about['restores'])}."
+        yield f"The fault is held for its duration. Reverting it {_restored(about['restores'])}."
         yield f"If neither the agent nor the watchdog is running: {about['alone']}."
 
 

@@ -41,7 +41,7 @@ def rbac(
         typer.Option(
             "--fault",
             metavar="NAME",
-            help="Add the permissions that game days need for this fault.",
+            help="Also grant the permissions for this fault, so that game days can use it.",
             autocompletion=fault_names,
         ),
     ] = None,

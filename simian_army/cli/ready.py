@@ -1,4 +1,7 @@
-"""``simian ready``: check that a workload can be released, meaning it has no active fault or pending analysis."""
+"""``simian ready``: check whether a workload can be released.
+
+A release is blocked while the workload has an active fault, or a failed run that has not been analysed.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +34,9 @@ if TYPE_CHECKING:
 EVERY = 2.0  # seconds between two checks, with --wait
 
 SHOWN = 3
-"""How many reasons to list when a workload is not ready.
+"""The maximum number of reasons to print for each suggested fix when a workload is not ready.
 
-The limit applies to each group of reasons that have the same fix. Any further reasons are only counted.
+Any other reasons with the same fix are summarised as a count.
 """
 
 COLORS = {"ready": "green", "not ready": "red", "unknown": "yellow"}

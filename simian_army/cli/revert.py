@@ -140,7 +140,7 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
             "all faults in the ledger are reverted, but others may still be active: fix the reported errors and retry",
             1,
         )
-    faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none was active"
+    faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none were active"
     return FleetResult(f"run {options.run} is reverted" if options.run else f"all faults are reverted ({faults})")
 
 
@@ -153,14 +153,14 @@ def _print_unreadable(places: Sequence[str]) -> None:
 
 
 def _force(context: Context, options: _Options, *, by_agent: bool) -> FleetResult:
-    """Close a run's faults that cannot be reverted, and print the manual steps to undo them."""
+    """Handle ``--force``: record a run's faults as ended without reverting them, and print what to undo manually."""
     if options.run not in {event.run for event, _ in context.ledger.open_faults()}:
         raise nothing_held(options.run)
     with output.working("checking for unreverted changes ..."):
         closed = _force_by_agent(context, options) if by_agent else _force_here(context, options)
     for event in closed:
         _print_closed(event, options)
-    return FleetResult(f"run {options.run} was closed by force")
+    return FleetResult(f"run {options.run} was force-closed")
 
 
 def _force_here(context: Context, options: _Options) -> Sequence[AuditEvent]:
@@ -182,7 +182,7 @@ def _print_closed(event: AuditEvent, options: _Options) -> None:
         output.dump(output.event_json(event))
         return
     name, data = target_name(event), EndData.of(event)
-    output.say(f"closed by force: {data.fault} on {name} (previous state: {data.was})", "bold")
+    output.say(f"force-closed: {data.fault} on {name} (previous state: {data.was})", "bold")
     for line in data.left:
         output.say(f"  {line}")
 
@@ -197,10 +197,10 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
     """
     output.note(
         f"the ledger is unavailable ({error}); "
-        "using watchdog records and the fault marks on targets to find the faults to revert"
+        "looking for active faults in the watchdog's records and the targets' marks (annotations or tags) instead"
     )
     why = reverted_by(actor(), options.reason)
-    with output.working("looking for fault marks and watchdog records ..."):
+    with output.working("looking for faults in annotations, tags and watchdog records ..."):
         found = revert_without_ledger(loaded, options.run, why, lambda fault: _print_reverted(fault, options))
     for fault in found.left:
         _print_reverted(fault, options)

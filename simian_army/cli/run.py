@@ -178,4 +178,4 @@ def _describe(app: App) -> None:
     if after_rollouts := app.monkeys.after_rollouts:
         note(f"after rollouts: {', '.join(after_rollouts)}")
     if watched := app.context.loaded.settings.immune.after_rollout:
-        note(f"the steady state is watched for {span(watched)} after each rollout")
+        note(f"the steady state will be monitored for {span(watched)} after each rollout")

@@ -87,7 +87,7 @@ def _print_commands(files: Sandbox) -> None:
     test = simian("test shop/web --only shutdown --request /products")
     for command in (test, kubectl("get pods"), simian("why shop/web"), simian("once pods"), simian("status")):
         output.command(command, 3)
-    output.say(f"\nThese kubectl commands work: {', '.join(WORKING)}.", hang=0)
+    output.say(f"\nSupported kubectl commands: {', '.join(WORKING)}.", hang=0)
     output.say(
         f"The kubelet is simulated and runs no containers, so these commands do not work: {', '.join(NOT_WORKING)}.",
         hang=0,

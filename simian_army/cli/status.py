@@ -153,7 +153,7 @@ def _fleet_result(fleet: str, mode: str, answers: Sequence[SourceAnswer], open_f
 
 
 def _find_remote_agent(context: Context, agent: Leader | None, answers: Sequence[SourceAnswer]) -> str:
-    """Return the in-cluster agent's name if its ledger differs from this command's, and otherwise an empty string."""
+    """Return the name of an in-cluster agent that uses a different ledger than this command, or "" if none is found."""
     if (agent and agent.config) or unreadable(answers):  # do not wait for an unreachable cluster twice
         return ""
     with suppress(SimianError):
@@ -192,9 +192,10 @@ def _gone_targets(context: Context, pending: Sequence[PendingApproval]) -> froze
 
 
 def _exposures(context: Context, agent: Leader | None) -> dict[str, Exposure]:
-    """Return the current stage of each monkey that uses ``stages`` to reach more targets after successful runs.
+    """Return the current stage of each monkey that has a ``stages`` setting.
 
-    The result is empty if the running agent's monkeys differ from those in this command's configuration.
+    Such a monkey starts with a few targets, and expands to more after successful runs. The result is empty if the
+    running agent's monkeys differ from those in this command's configuration.
     """
     if agent and agent.config and "monkeys" in agent.config.different:
         return {}
@@ -225,7 +226,7 @@ def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
     if agent is None:
         return "cannot determine whether faults are being injected" if error else "no agent to run scheduled faults"
     if agent.config is None:
-        return "mode unknown: faults may be real"
+        return "unknown whether the agent is live or in dry-run mode"
     if agent.config.dry_run:
         return "dry run: nothing is changed"
     may_inject = has_monkeys or agent.config.by_command or "monkeys" in agent.config.different

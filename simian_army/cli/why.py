@@ -154,7 +154,7 @@ def _print_announced(announced: Sequence[Announcement], target: Target, zone: tz
         for workload in run.workloads:
             if workload.place == group_or_id(target):
                 output.say(f"Announced: {run.kind} by the monkey {run.entry}, {output.local(run.at, zone)}")
-                output.remedy(workload.spare, f"To spare {workload.name} on that day", 2)
+                output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", 2)
 
 
 # --- owner notifications
@@ -173,8 +173,8 @@ def find_receivers(settings: Settings, target: Target) -> list[str]:
 def _print_owner(target: Target, receivers: Sequence[str], commands: CommandBuilder | None) -> None:
     """Print who owns the target, and whether the owner is notified of faults.
 
-    If the target has no owner, ``commands`` is used to suggest a command that sets one. Pass None if no notifier is
-    configured for specific owners.
+    If the target has no owner, suggest a command that sets one. Pass None for ``commands`` to omit that suggestion,
+    which is useful only if notifications are routed by owner.
     """
     owner = next(iter(owners_of(target)), "")
     if owner and receivers:
@@ -198,7 +198,7 @@ class _Printer(Value):
     as_json: bool
 
     def weaknesses_json(self) -> list[Json]:
-        """Return the target's open weaknesses for ``--json``."""
+        """Return the unresolved weaknesses that `simian test` found in the target, as data for ``--json``."""
         return [finding_data(each).data for each in self.weaknesses]
 
     def print_weaknesses(self, target: Target, *, has_answers: bool) -> None:
@@ -257,7 +257,10 @@ class _Printer(Value):
             output.say(f"  allowed  by the other {output.count(others, 'guard')} (--all lists them)", "green")
 
     def _print_next_runs(self, answer: MonkeyAnswer) -> None:
-        """Print the next runs, the guards that would deny the fault in them, and the changes that would allow it."""
+        """Print whether the monkey's next runs could inject a fault into the target.
+
+        If guards would deny the fault, name them and suggest how to allow it.
+        """
         if answer.entry in self.after_rollouts:
             output.say("  next run: after the next rollout of the target's workload")
         elif not answer.later:
@@ -310,7 +313,7 @@ class _Printer(Value):
 
 
 def _print_changes(needed: Sequence[Change], indent: int) -> None:
-    """Print each suggested change once, with the guards that require it."""
+    """Print the changes needed to allow a fault. A change that several guards require is printed only once."""
     guards: dict[str, list[str]] = {}
     for change in needed:
         guards.setdefault(change.change, []).append(change.guard)

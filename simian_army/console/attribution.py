@@ -24,22 +24,22 @@ from simian_army.results.model import Result
 from simian_army.results.record import FaultRecord, read_record
 
 MARGIN = timedelta(minutes=5)
-"""A fault counts as a possible cause of an incident if it was active this close to the time that the user entered.
+"""How close to the time of an incident a fault must have been active to count as a possible cause.
 
 The margin allows for delayed alerts, and for users who remember the time only roughly.
 """
 
 AROUND = timedelta(days=1)
-"""For context, the page also lists the workload's faults up to this long before or after the time of an incident.
+"""How far before and after an incident the page looks for the workload's faults, to list them as context.
 
 No fault has a planned duration longer than this.
 """
 
 
 class Asked(Value):
-    """The subject of a user's search.
+    """The targets or namespace that a user looked up, to find out whether a fault caused an incident.
 
-    It is either a list of ``targets`` with their workloads, or a whole ``namespace`` on a ``platform``.
+    Either ``targets`` is set, and the search also covers their workloads, or ``namespace`` and ``platform`` are set.
     """
 
     label: str
@@ -49,14 +49,17 @@ class Asked(Value):
 
     @property
     def groups(self) -> set[str]:
-        """The workloads of the targets.
+        """The workloads that the targets belong to.
 
         Nodes are excluded, because a search for one node should not match its whole node pool.
         """
         return {target.group for target in self.targets if target.kind != "node"} - {""}
 
     def way_of(self, intent: AuditEvent) -> str:
-        """Return whether a fault affects these targets ``directly`` or ``indirectly``, or "" if it does neither."""
+        """Return how a fault affects the targets that the user looked up: "directly", "indirectly" or "" (not at all).
+
+        For example, a fault on a node indirectly affects the workloads that run there.
+        """
         data, groups = IntentData.of(intent), self.groups
         if self.namespace:
             is_inside = data.scope == self.namespace
@@ -130,9 +133,10 @@ def _late_runs(ledger: SqlLedger) -> set[str]:
 
 
 def targets_in(intents: Sequence[AuditEvent]) -> Iterator[Target]:
-    """Yield the targets of these faults, and a placeholder target for each workload that they affected.
+    """Yield everything that these faults affected, so that a user's search can be matched against it.
 
-    The data comes from the ledger, so it includes targets that have since been deleted.
+    That is each fault's target, plus a stand-in ``Target`` for each workload that was affected indirectly. The data
+    comes from the ledger, so it includes targets that have since been deleted.
     """
     for intent in intents:
         target = fault_of(intent)[0].target
@@ -144,7 +148,9 @@ def targets_in(intents: Sequence[AuditEvent]) -> Iterator[Target]:
 
 
 def identify(name: str, known: Sequence[Target]) -> Asked:
-    """Resolve a name to a namespace or to all matching targets. A Service and a Deployment often share a name.
+    """Return the namespace or the targets that a name refers to.
+
+    Several targets can match, because a Service and a Deployment often share a name.
 
     Raises:
         UsageError: the name matches nothing, or matches targets in several namespaces; the message suggests names.
@@ -165,7 +171,7 @@ def identify(name: str, known: Sequence[Target]) -> Asked:
 def read_faults(
     ledger: SqlLedger, watchdog: WatchdogState, intents: Sequence[AuditEvent], asked: Asked, moment: datetime
 ) -> list[PastFault]:
-    """Read the full history of those faults in ``intents`` that are relevant to the user's search.
+    """Pick the faults in ``intents`` that are relevant to the user's search, and read their history from the ledger.
 
     A fault is relevant if it affected the targets in ``asked``, or if it may have been active at ``moment``.
     """
@@ -206,7 +212,10 @@ def has_lasting_harm(fault: FaultRecord) -> bool:
 
 
 def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) -> Iterator[str]:
-    """Yield the reasons to suspect, without proof, that a fault affected the targets in ``asked`` at ``moment``."""
+    """Yield a message for each fault that cannot be ruled out as the cause of an incident.
+
+    ``asked`` holds the targets that the user looked up, and ``moment`` is the time of the incident.
+    """
     for fault in faults:
         about, is_near = f"{fault.what} (run {fault.intent.run})", fault.distance(moment) <= MARGIN
         if fault.way and is_near:
@@ -235,7 +244,7 @@ def namespaces_of(intent: AuditEvent) -> set[str]:
 
 
 def who_is_behind(ledger: SqlLedger, run: str) -> str:
-    """Name a run's monkey and the user who requested or executed the run. Return "" if the run is unknown."""
+    """Describe who started a run, such as "monkey pods, requested by ana@laptop". Return "" for an unknown run."""
     fired = next(ledger.read({"run": run, "phase": Phase.FIRED}), None) or next(ledger.read({"run": run}), None)
     if fired is None:
         return ""

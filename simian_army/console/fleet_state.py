@@ -35,7 +35,10 @@ FRESH = 2.0
 """Seconds for which the result of a read is cached."""
 
 PATIENCE = 4.0
-"""Seconds after which an unfinished read is shown as unknown. Must be less than ``SILENCE`` in console.js."""
+"""How long a page waits for a data source, in seconds, before showing its value as unknown.
+
+This must be shorter than ``SILENCE`` in console.js, after which the browser assumes that the connection is lost.
+"""
 
 T = TypeVar("T")
 
@@ -76,8 +79,8 @@ class SharedReading(Struct, Generic[T]):
 class FleetState(Value):
     """A snapshot of the fleet's leader, halts, watchdog records and unfinished game days.
 
-    ``forgotten`` lists previously used ledgers whose events are missing from the current one. If a value such as
-    ``halts`` could not be fetched, the matching field (``halts_error``) holds the error message.
+    ``forgotten`` lists the ledgers that the fleet used earlier and whose events are missing from its current ledger.
+    Each ``*_error`` field holds an error message if the corresponding value could not be read.
     """
 
     leader: Leader | None

@@ -39,7 +39,7 @@ class Console(Value):
 
     @property
     def may_start(self) -> bool:
-        """True if console users may start faults or let injection resume, for example by lifting a halt."""
+        """True if `console.start` is enabled, so users may start faults or unblock them (such as by lifting a halt)."""
         return self.context.loaded.settings.console.start
 
     def require_start(self) -> None:
@@ -49,7 +49,10 @@ class Console(Value):
 
     @contextmanager
     def fleet(self) -> Iterator[Fleet]:
-        """Yield the agent's fleet. Outside an agent, build a temporary fleet as a CLI command would."""
+        """Yield a ``Fleet``, which gives access to the platforms, monkeys and guards.
+
+        If the console runs inside an agent, reuse the agent's ``Fleet``. Otherwise, build one for the ``with`` block.
+        """
         if self.agents_fleet:
             yield self.agents_fleet
             return
@@ -77,7 +80,10 @@ class Visit(Value):
         return replace(context, event_factory=replace(context.event_factory, actor=self.actor))
 
     def open_context(self) -> AbstractContextManager[Context]:
-        """Open a separate context with its own lease and listeners, as a CLI command would."""
+        """Open a new ``Context`` for running faults or a game day on behalf of the user who pressed the button.
+
+        Like the context of a CLI command, it has its own leader lease and event listeners.
+        """
         context = self.console.context
         return open_context(context.loaded, clock=context.clock, acting=self.actor)
 

@@ -1,7 +1,7 @@
-"""The console's home page (the *now* view).
+"""The console's home page, titled "Now".
 
-It shows each active fault with who started it and when it ends, as well as recently ended faults and items that need
-attention.
+It shows the active faults, who started them and when they end. It also lists recently ended faults, and anything that
+needs the user's attention.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ LATELY = timedelta(hours=1)
 """How long a fault remains listed after it has ended."""
 
 MOST = 20
-"""The maximum number of rows in each list. For any further rows, the page shows only a count."""
+"""The maximum number of rows in each list on the page. Any others are summarised as a count."""
 
 
 class OpenRun(Value):
@@ -70,7 +70,7 @@ class OpenRun(Value):
 
     @property
     def recovering(self) -> str:
-        """The workloads that have yet to recover from one-time faults, such as evictions."""
+        """The names of the workloads that are still recovering from a momentary fault, such as a pod eviction."""
         groups = (fault.group or fault.place for fault in self.faults if not fault.is_held)
         return join_first(list(dict.fromkeys(groups)), 3)
 
@@ -117,7 +117,11 @@ def _read(console: Console, coverage: CoverageSource, query: Mapping[str, str]) 
 
 
 def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> Answer:
-    """Return the page's headline. It is green only if no fault is active and every source could be read."""
+    """Return the page's headline: "Fault active", "No active faults" or "Unknown".
+
+    ``doubts`` lists reasons why a fault might have been missed, such as an unreadable data source. The headline is
+    green only if there are no active faults and no doubts.
+    """
     if runs:
         count = sum(len(run.faults) for run in runs)
         what = runs[0].what if len(runs) == 1 else f"{counted(count, 'fault')} in {len(runs)} runs"
@@ -152,7 +156,7 @@ def _harm_left(context: Context) -> Iterator[str]:
             fault = read_record(context.ledger.query(run=attempt.run)).faults.get(attempt.target)
             if fault and has_lasting_harm(fault):
                 about = f"{fault.kind} on {fault.name} (run {attempt.run})"
-                yield f"{about} failed, and no recovery has been recorded since"
+                yield f"{about} may have left damage, and no recovery has been recorded since"
 
 
 def _until(context: Context, runs: Sequence[OpenRun]) -> str:
@@ -239,12 +243,14 @@ def _agent_text(around: FleetState, *, holds_faults: bool, is_overdue: bool) -> 
             if is_overdue
             else " The watchdog will revert each fault at its deadline."
         )
-        ends = watchdog if around.watchdog.runs else " No watchdog is running either, so stop the faults on this page."
+        ends = (
+            watchdog if around.watchdog.runs else " No watchdog is running either, so use this page to stop the faults."
+        )
         return (
             "No agent uses this ledger."
             f"{ends if holds_faults else ' If your agent runs in a cluster, open its console.'}"
         )
     if leader.config and leader.config.by_command:
         return f"No agent is running. {leader.name} is injecting faults manually."
-    mode = "" if leader.config is None else " in dry-run mode" if leader.config.dry_run else " and injects real faults"
+    mode = "" if leader.config is None else " in dry-run mode" if leader.config.dry_run else " in live mode"
     return f"Agent {leader.name} is running{mode}."

@@ -1,4 +1,4 @@
-"""Render the console's templates. They are in ``templates/``, and may use the report templates."""
+"""Render the console's HTML pages from the files in ``templates/``, which can reuse the HTML report's templates."""
 
 from __future__ import annotations
 

@@ -42,7 +42,9 @@ class ResilienceButton(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def press(self, visit: Visit) -> Answer:
-        """Start testing the workload in the request's ``id``. The page shows the progress and the result.
+        """Start a resilience test in the background, for the workload named by the request's ``id`` parameter.
+
+        The workload's page shows the test's progress and result.
 
         Raises:
             SimianError: the id does not name a workload, or the console is shutting down.
@@ -66,7 +68,7 @@ class ResilienceButton(Struct):
         return Answer("Started:", f"the test of {namespace}/{name}. The test stops if this console exits.")
 
     def is_running(self, group: str) -> bool:
-        """Return whether this console is testing a workload."""
+        """Return True if a test that this console started for the workload ``group`` is still running."""
         return group in self._tests and self._tests[group].is_running
 
     def state(self, group: str) -> Answer | None:

@@ -1,6 +1,7 @@
-"""The console's routes: each view's page, update stream and actions, and the static files.
+"""The console's HTTP routes, for pages, live updates, button presses and static files.
 
-All reads and writes run in threads that are not awaited at shutdown, so the agent can stop at any time.
+Handlers do their reads and writes in background threads. Shutdown does not wait for those threads, so a slow request
+never keeps the agent from stopping.
 """
 
 from __future__ import annotations

@@ -27,7 +27,9 @@ from simian_army.web.server import serving
 def open_console(
     context: Context, agents_fleet: Fleet | None = None, game_days: Sequence[Path] = (), port: int | None = None
 ) -> Iterator[str]:
-    """Serve the console, and yield its URL. The ``game_days`` files are listed before those in the configuration.
+    """Serve the console, and yield its URL.
+
+    ``game_days`` are extra game day files to offer. The console lists them before the files from the configuration.
 
     Raises:
         ConfigError: the console cannot listen on the configured address.

@@ -82,7 +82,7 @@ def _stop_run(visit: Visit) -> Answer:
 
 
 def _stop_namespace(visit: Visit) -> Answer:
-    """Revert all runs that have an active fault in the requested namespace, concurrently."""
+    """Find the runs that have an active fault in the requested namespace, and revert them in parallel."""
     namespace = visit.values.get("namespace", "")
     held = [intent for intent, _ in visit.context.ledger.open_faults() if IntentData.of(intent).is_held]
     runs = {intent.run for intent in held if namespace in namespaces_of(intent)}
@@ -147,14 +147,18 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
         done, loaded = list[RevertedFault](), visit.console.context.loaded
         rest = revert_without_ledger(loaded, run, reverted_by(visit.actor, reason), done.append)
         ended = [f"{each.orphan.fault.target}: reverted. Verified: {each.proof.detail}" for each in done]
-        note = f"The ledger is unavailable ({error}); used the targets' fault marks and the watchdog's records instead."
+        note = (
+            f"The ledger is unavailable ({error}), so the watchdog's records and the targets' marks "
+            "(annotations or tags) were used to find active faults."
+        )
         return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
 
 
 def _result_of(revert: Callable[[], _Left]) -> _Left:
     """Call ``revert`` and return its result.
 
-    A ``SimianError`` is recorded in the result's ``doubts``, so that the other reverts are still reported.
+    If it raises a ``SimianError``, return a result with the message in ``doubts`` instead. That way, one failure does
+    not hide the results of other reverts that the same button press started.
     """
     try:
         return revert()

@@ -1,4 +1,7 @@
-"""The *was it us?* view: whether a fault affected a workload at a given time, and whether one could do so now."""
+"""The console's "Was it us?" page, for checking whether a fault caused an incident.
+
+It shows whether a fault affected a workload at a given time, and whether the workload could be targeted now.
+"""
 
 from __future__ import annotations
 
@@ -54,10 +57,10 @@ Only one search runs at a time, because listing all targets uses a lot of memory
 
 
 class Prospect(Value):
-    """The targets that match a searched name, and whether each monkey could inject a fault into them now.
+    """The result of looking up a name: the matching targets, and whether each monkey could target them now.
 
-    ``error`` explains why the platform query failed, if it did. If the name matches nothing, ``asked`` is None and
-    ``unknown_name`` holds the message to show.
+    If nothing matches, ``asked`` is None and ``unknown_name`` holds the message to show. ``error`` explains why the
+    search may be incomplete, for example because the platform could not be queried.
     """
 
     asked: Asked | None
@@ -200,7 +203,10 @@ def _rollbacks(context: Context, asked: Asked, moment: datetime) -> Iterator[Aud
 
 
 def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
-    """Resolve a name and evaluate the guards, like `simian why`. If a platform query fails, use only the ledger."""
+    """Find the targets with this name, and check whether the guards would allow a fault on them, like `simian why`.
+
+    If the platform cannot be queried, skip the guards, and look for the name only among the targets in ``in_ledger``.
+    """
     try:
         with console.fleet() as fleet:
             report = why.why_report(fleet.engine_context, fleet.monkeys)
@@ -219,15 +225,15 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
             return Prospect(
                 None,
                 error=str(error),
-                unknown_name=f"found no fault on {name} around that time, but cannot check that this target exists.",
+                unknown_name=f"no fault was found on {name} around that time, but the name could not be verified.",
             )
 
 
 def _pods(fleet: Fleet, found: Sequence[Target]) -> Sequence[Target]:
-    """List the cluster's pods, or return nothing if ``found`` already contains pods.
+    """List the cluster's pods, so that users can look up a workload even if no monkey targets pods.
 
-    The pods are used to resolve a workload's name. Users may search for a workload even if no monkey targets its pods,
-    because a fault on a node or Service can still affect it.
+    Such a workload can still be affected by a fault on a node or Service. If the monkeys' targets (``found``) already
+    include pods, no extra listing is needed and the result is empty.
     """
     platform = fleet.platforms.get(KUBERNETES)
     if platform is None or any(target.kind == "pod" for target in found):

@@ -25,5 +25,8 @@ def console_actor(name: str) -> str:
 
 
 def audit_name(actor: str) -> str:
-    """Format a user's name for the audit trail, stating explicitly that a console name is self-declared."""
+    """Format a user's name for `simian audit`.
+
+    The console has no login, so a name entered there is shown as "NAME (console, self-declared name)".
+    """
     return f"{actor.removesuffix(_CONSOLE)} (console, self-declared name)" if actor.endswith(_CONSOLE) else actor

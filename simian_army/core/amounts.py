@@ -1,4 +1,7 @@
-"""Parse amounts that may be percentages: ``2`` or ``50%`` of a group's members, ``1`` or ``5%`` of all targets."""
+"""Parse settings that give a number of targets either as a count (``2``) or as a percentage (``50%``).
+
+Depending on the setting, a percentage refers to one workload's pods or instances, or to all targets.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ _AMOUNT = re.compile(r"([0-9]{1,6})\s*(%?)")
 
 
 class Amount(Value):
-    """A number of targets or group members, given either as a count (``2``) or as a percentage (``50%``)."""
+    """A number of pods, instances or other targets, given as a count (``2``) or as a percentage (``50%``)."""
 
     number: int
     percent: bool = False

@@ -22,7 +22,7 @@ GUARD = "announced"
 """The name of the guard that denies unannounced faults."""
 
 LONGEST_AHEAD = timedelta(days=1)
-"""The longest time between an announcement and its run."""
+"""How far in advance a run can be announced."""
 
 
 class AnnouncedFault(NamedTuple):
@@ -35,8 +35,8 @@ class AnnouncedFault(NamedTuple):
 class AnnouncedWorkload(NamedTuple):
     """A workload that an announced fault would harm.
 
-    ``place`` is the affected target's group, or the target's id if it has no group. ``spare`` is a command that the
-    workload's owners can run to opt out of faults for that day.
+    ``place`` identifies the workload: it is the ``Target.group``, or the ``Target.id`` for a standalone target.
+    ``spare`` is a shell command that the owners can run to exclude the workload from faults on the day of the run.
     """
 
     name: str
@@ -83,7 +83,7 @@ def group_or_id(target: Target) -> str:
 
 
 def to_event_data(announcement: Announcement) -> AnnouncementData:
-    """Return the payload of the announcement's event."""
+    """Convert an announcement to the payload of an ANNOUNCED ledger event."""
     return AnnouncementData(
         for_run=announcement.run,
         at=announcement.at,
@@ -130,7 +130,7 @@ def announced_runs(ledger: Ledger, now: datetime) -> Sequence[Announcement]:
 
 
 class AnnouncementGuard(Value):
-    """Deny faults that were not announced to the affected workloads' owners, for a monkey with `announce`.
+    """Deny a fault if its monkey sets `announce` but the affected workloads' owners were not notified.
 
     ``faults`` are the run's announced faults, and ``hold`` is their maximum duration. ``groups`` identifies the
     workloads that the faults may harm (see ``group_or_id``), and ``names`` are those workloads' display names.

@@ -46,7 +46,7 @@ class Approval(Value):
     at: datetime | None = None
 
     def __str__(self) -> str:
-        """Return who approved, and when: ``kubectl-annotate at 2026-03-04 12:00:05 UTC``."""
+        """Return the annotation's field manager and time, such as ``kubectl-annotate at 2026-03-04 12:00:05 UTC``."""
         when = f" at {self.at:%Y-%m-%d %H:%M:%S} UTC" if self.at else ""
         return f"{self.by or 'an unknown user'}{when}"
 
@@ -65,7 +65,7 @@ class PendingApproval(Value):
 
     @property
     def annotated(self) -> ApprovalObject:
-        """The object that must carry the annotation: the target's namespace, or the target itself if it is a node."""
+        """The object to annotate to approve the fault: the target's namespace, or the node if the target is a node."""
         target = self.fault.target
         return ApprovalObject("namespace", target.scope) if target.scope else ApprovalObject(target.kind, target.name)
 
@@ -83,10 +83,11 @@ class PendingApproval(Value):
 
 
 def to_event_data(pending: PendingApproval) -> PendingData:
-    """Return the payload of the PENDING event, which has everything another process needs to resume the fault.
+    """Convert a fault that awaits approval to the payload of a PENDING ledger event.
 
-    Existing ledgers depend on the JSON keys, such as ``strikes`` for the target's kind and ``at`` for the time of the
-    run, so do not rename them.
+    The payload has everything that another process needs to inject the fault once it is approved. Do not rename its
+    JSON keys, even obscure ones such as ``strikes`` (the target's kind) or ``at`` (the run's time), because existing
+    ledgers use them.
     """
     run, fault, target = pending.run, pending.fault, pending.fault.target
     return PendingData(

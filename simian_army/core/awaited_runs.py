@@ -17,7 +17,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace
 
 RULE = "after-rollout"
-"""The rule name under which the ledger records, in a FOUND event, that a rollout has triggered a run."""
+"""The ``rule`` value that identifies a FOUND ledger event as the record of a run triggered by a rollout."""
 
 LONGEST_WAIT = timedelta(days=7)
 """How long a run that was triggered by a rollout may wait to start before it is dropped."""
@@ -77,11 +77,12 @@ def read_awaited_runs(ledger: Ledger, now: datetime) -> Sequence[AwaitedRun]:
 
 
 def key_for(ledger: Ledger, monkey: str, workload: Target, revision: str, *, is_newest: bool) -> str:
-    """Return the deduplication key for a run that a rollout triggers, or an empty string if no run is due.
+    """Return the ledger key that ensures that a monkey runs only once for each revision of a workload.
 
-    A monkey runs once per revision. If the revision already had a run, that run's key is returned, so the ledger
-    rejects the duplicate. The exception is a run that was abandoned because the revision was rolled back too soon: the
-    next rollout to that revision gets a new key.
+    If the revision already triggered a run, the same key is returned again, so the ledger rejects the duplicate.
+    However, if that run was abandoned because the revision was rolled back too soon, a new key allows another attempt.
+
+    Return "" if no run is due, which is the case after a rollback to an older revision that never triggered one.
 
     Raises:
         LedgerError: the ledger cannot be read.

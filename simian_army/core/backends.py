@@ -18,7 +18,7 @@ It receives the ledger's recent faults and its current halt, if any, and returns
 
 
 class Ledger(Protocol):
-    """The append-only record of everything that happened."""
+    """The append-only audit log, which records every run, fault, denial and halt."""
 
     def append(self, *events: AuditEvent) -> tuple[AuditEvent, ...]:
         """Write the events in one transaction, and return them with their sequence numbers and hashes.
@@ -32,18 +32,20 @@ class Ledger(Protocol):
     def reserve(
         self, intended: AuditEvent, recheck: Recheck, since: datetime | None = None
     ) -> tuple[AuditEvent | None, Sequence[Verdict]]:
-        """Record the intent to inject a fault, if ``recheck`` allows it and its target has no active fault.
+        """Record that a fault is about to be injected, after a final check in the same transaction.
 
-        ``recheck`` is called inside the transaction with the faults that started at or after ``since``, which defaults
-        to 8 days ago. Return ``(event, ())`` if the intent was recorded, or ``(None, verdicts)`` if it was denied.
+        The fault is denied if its target already has an active fault, or if ``recheck`` denies it. ``recheck`` receives
+        the faults that started at or after ``since`` (by default, 8 days ago).
+
+        Return ``(event, ())`` if the fault was recorded, or ``(None, verdicts)`` if it was denied.
         """
         ...
 
     def attempts(self, since: datetime) -> Sequence[Attempt]:
         """Return the faults that started at or after ``since``, oldest first, excluding dry runs.
 
-        An older fault is also included if it is still active, or if its run failed and still awaits `simian analyse`. A
-        resilience test is included only if its test pod cannot be deleted.
+        Older faults are included too if they are still active, or if their run failed and has not been analysed.
+        Resilience tests (`simian test`) are left out, unless one is stuck because its test pod cannot be deleted.
         """
         ...
 
@@ -52,7 +54,7 @@ class Ledger(Protocol):
         ...
 
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
-        """Return the faults for which the ledger does not yet record whether the affected groups recovered.
+        """Return the faults that have no outcome yet, that is, no record of whether their workloads recovered.
 
         Each fault is returned as a pair: its INTENDED event, and the event that ended it or marked it as STUCK (None if
         there is no such event).
@@ -78,9 +80,10 @@ class Ledger(Protocol):
         ...
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return the ledger row number of the monkey's latest failed outcome, or 0 if it has none.
+        """Return the ledger row number of the latest failure of the monkey named ``entry``, or 0 if it has none.
 
-        The number is an upper bound: once a failure has been analysed, the row of the analysis is used instead.
+        If that failure has since been analysed, return the later row that records the analysis. Either way, the monkey
+        has no failures after the returned row.
         """
         ...
 
@@ -100,7 +103,7 @@ class Ledger(Protocol):
         ...
 
     def verify(self, after: int = 0) -> Sequence[str]:
-        """Check the hash chain from the row that follows ``after``.
+        """Check the ledger for tampering by verifying its hash chain, starting after row number ``after``.
 
         Return one line per problem, with its row number. The result is empty if the chain is intact.
         """
@@ -135,7 +138,10 @@ class Lease(Protocol):
         ...
 
     def stop_injections(self) -> None:
-        """Make ``seconds_left`` return 0 from now on. We still hold the lease until it is released."""
+        """Stop this process from injecting more faults, without releasing the lease.
+
+        From now on, ``seconds_left`` returns 0.
+        """
         ...
 
     def renew(self) -> None:
@@ -147,7 +153,9 @@ class Lease(Protocol):
         ...
 
     def holder(self) -> dict[str, Any]:
-        """Return the latest holder's ``actor``, ``pid`` and ``beat`` (ISO renewal time), or ``{}`` if there is none.
+        """Return the lease's current or most recent holder, or ``{}`` if there is none.
+
+        The keys are ``actor`` (``user@host``), ``pid`` and ``beat`` (the time of the last renewal, in ISO 8601 format).
 
         Raises:
             SimianError: the holder cannot be determined.
@@ -198,16 +206,16 @@ class Watchdog(Protocol):
 
 
 class HaltState(Value):
-    """The halts that are currently in effect.
+    """The halts (emergency stops) that are currently in effect.
 
-    ``halt`` is the fleet-wide halt, if any. ``scope_halts`` lists the halts of individual scopes, such as namespaces.
+    ``halt`` is the fleet-wide halt, if any. Each halt in ``scope_halts`` applies to one scope, such as a namespace.
     """
 
     halt: Halt | None = None
     scope_halts: tuple[Halt, ...] = ()
 
     def halt_for(self, scope: str) -> Halt | None:
-        """Return the halt that stops faults in this scope, if any."""
+        """Return the halt that applies to a scope, such as a namespace, or None. A fleet-wide halt takes priority."""
         return self.halt or next((halt for halt in self.scope_halts if halt.scope == scope), None)
 
 
@@ -215,9 +223,10 @@ class HaltSwitch(Protocol):
     """Reports halts. The fleet is halted if any source, such as the ledger, a file or a ConfigMap, has a halt."""
 
     def read_now(self, platform: str = "", scopes: Collection[str] = ()) -> HaltState:
-        """Read every halt source now, including the halts of ``scopes`` (such as namespaces) on ``platform``.
+        """Read the current halts directly from their sources, bypassing the cache.
 
-        This takes a few seconds at most. An unreadable source immediately counts as a halt.
+        The result covers fleet-wide halts, and halts that apply to ``scopes`` (such as namespaces) on ``platform``. The
+        call takes a few seconds at most. To be safe, a source that cannot be read immediately counts as a halt.
         """
         ...
 
@@ -229,9 +238,10 @@ class HaltSwitch(Protocol):
         ...
 
     def refresh(self) -> None:
-        """Start updating the cached halt state in the background.
+        """Start updating the cached halts in the background.
 
-        This rereads each source that is due for a refresh, and checks the scopes that callers have recently queried.
+        Only the sources that are due for a refresh are read again. Halts on individual scopes, such as namespaces, are
+        checked for the scopes that were queried recently.
         """
         ...
 
@@ -260,5 +270,5 @@ class Spool(Protocol):
         ...
 
     def drop(self, size: int) -> None:
-        """Delete the events that were read, keeping any that were added since."""
+        """Delete the events that ``read`` returned, given the ``size`` that it reported. Newer events are kept."""
         ...

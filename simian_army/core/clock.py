@@ -56,7 +56,7 @@ def wait_until(clock: Clock, condition: Callable[[], bool], seconds: float, ever
 
 
 FRESH = 60.0
-"""Seconds after which a Date header is too old for estimating the server's clock."""
+"""How long a response's Date header can be used to estimate the server's current time, in seconds."""
 
 _HALF_SECOND = timedelta(milliseconds=500)  # Date is truncated to whole seconds, so the midpoint is the best guess
 
@@ -102,9 +102,10 @@ def read_clocks(answer: ServerDate | None, clock: Clock) -> ClockReading | None:
 
 
 def carried_forward(reading: ClockReading, clock: Clock) -> ClockReading:
-    """Bring an earlier reading up to date: advance the server's clock by the elapsed time, and reread ours.
+    """Update an earlier reading of the server's clock and the local clock, without contacting the server.
 
-    If our clock was adjusted in the meantime, the adjustment shows up as a change in the skew between the two.
+    The server's time is advanced by the elapsed monotonic time, and the local clock is read again. If the local clock
+    was adjusted in the meantime, the skew between the two changes accordingly.
     """
     at = clock.monotonic()
     passed = timedelta(seconds=at - reading.at)

@@ -14,7 +14,9 @@ _preparing = threading.Lock()
 
 
 def convert(data: object, kind: type[T]) -> T:
-    """Convert data like ``msgspec.convert``, but without crashing if two threads first use a type at the same time.
+    """Convert plain data to the type ``kind``. This is a thread-safe wrapper around ``msgspec.convert``.
+
+    On its own, msgspec can crash if two threads simultaneously convert to a type that it has not seen before.
 
     Raises:
         msgspec.ValidationError: the data does not match the type.

@@ -33,7 +33,10 @@ class SimianError(Exception):
 
 
 class Mistake(NamedTuple):
-    """One mistake in a configuration file, with its 1-based line and a key such as ``monkeys[0].with.minuets``."""
+    """One error in a configuration file.
+
+    ``line`` starts at 1, and ``path`` is the offending key, such as ``monkeys[0].schedule``.
+    """
 
     file: str
     line: int
@@ -110,7 +113,7 @@ class Unknown(PlatformError):
     """The request was sent but got no response, so the change may or may not have been applied."""
 
     problem = ""
-    """The original error message that was passed to ``Unknown.after``, or empty if that constructor was not used."""
+    """The error message without the suffix "the change may have been applied". Only ``Unknown.after`` sets it."""
 
     @classmethod
     def after(cls, problem: str) -> Unknown:
@@ -121,7 +124,7 @@ class Unknown(PlatformError):
 
 
 class CalendarError(SimianError):
-    """A calendar cannot be read. The message names the calendar and the fix."""
+    """A blackout calendar cannot be read. The message names the calendar, and explains how to fix the problem."""
 
 
 class PluginError(SimianError):

@@ -23,7 +23,7 @@ from simian_army.core.values import RenamedValue, Value
 
 
 class Phase(StrEnum):
-    """The type of an event. The phases of a fault are listed in the order in which they occur."""
+    """The type of a ledger event. The types that track a fault's lifecycle are listed in chronological order."""
 
     REQUESTED = "requested"  # a command asked the agent to do something
     ANNOUNCED = "announced"  # owners were notified of a fault that an upcoming run may inject
@@ -56,7 +56,10 @@ class Phase(StrEnum):
 
 
 ENDS = frozenset({Phase.REVERTED, Phase.FAILED, Phase.UNKNOWN, Phase.CLOSED, Phase.DENIED})
-"""The event types that end a fault. A fault is active from its INTENDED event until one of these refers to it."""
+"""The event types that end a fault.
+
+A fault counts as active from its INTENDED event until the ledger records one of these events for the same fault.
+"""
 
 
 class AuditEvent(RenamedValue):
@@ -133,10 +136,11 @@ class HeldFault(Value):
 
 
 class StoppedGroup(Value):
-    """A failed run that blocks new faults in a group until a user records the cause with `simian analyse`.
+    """A failed run that blocks new faults on a workload until a user records the cause with `simian analyse`.
 
-    - ``since``: when the failure was detected. ``outcome``: a human-readable description, classified by ``code``.
-    - ``groups``: other groups that did not recover from the same fault. They are blocked too.
+    - ``since``: when the failure was detected.
+    - ``outcome``, ``code``: what went wrong, as text and as a machine-readable code.
+    - ``groups``: other workloads that did not recover from the same fault. They are blocked too.
     """
 
     since: datetime
@@ -148,10 +152,10 @@ class StoppedGroup(Value):
 class Attempt(RenamedValue):
     """A summary of one past or active fault, built from its ledger events.
 
-    - ``at``: when its intent was recorded. ``phase``: its latest phase.
+    - ``at``: when the fault was recorded, just before its injection. ``phase``: its latest phase.
     - ``open``: True until the fault reaches one of the phases in ``ENDS``.
     - ``target``, ``name``: the target's id and display name. ``places``: where the target ran at the time.
-    - ``groups``: other groups that are expected to recover from the fault.
+    - ``groups``: the workloads, besides the target's own, that are expected to recover from the fault.
     - ``since``: when the fault became STUCK; None if it is not stuck.
     - ``stopped``: set if the run failed and still awaits `simian analyse`. Until then, the group gets no new faults.
     - ``cluster``: the uid of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
@@ -346,7 +350,7 @@ def fault_of_json(target_id: str, data: Json) -> tuple[Fault, datetime]:
 
 
 GENERATED_KEY = "once/"
-"""The prefix of the keys that ``unique_key`` generates."""
+"""The prefix of the deduplication keys that ``unique_key`` generates for events that have no key of their own."""
 
 
 def unique_key(event: AuditEvent) -> str:
@@ -368,8 +372,8 @@ def _plain(value: object) -> object:
 CLEAN, BAD, INCONCLUSIVE = "clean", "bad", "inconclusive"
 """The outcomes of a fault, as stored in the ledger.
 
-``CLEAN`` means that the affected groups recovered in time, and ``BAD`` that they did not. ``INCONCLUSIVE`` means that
-the test showed neither.
+``CLEAN`` means that the affected workloads recovered in time, and ``BAD`` means that they did not. ``INCONCLUSIVE``
+means that there was not enough evidence to decide.
 """
 
 WITHOUT_EFFECT = "the fault had no effect"
@@ -385,7 +389,10 @@ def severity_of(event: AuditEvent) -> str:
 
 
 def is_bad_outcome(event: AuditEvent) -> bool:
-    """Return True if the event records a fault's outcome as ``bad``, meaning neither clean nor inconclusive."""
+    """Return True if the event records a failed outcome for a fault, such as a workload that did not recover.
+
+    Any outcome other than ``CLEAN`` or ``INCONCLUSIVE`` counts as a failure.
+    """
     return event.phase is Phase.JUDGED and OutcomeData.of(event).outcome not in (CLEAN, INCONCLUSIVE)
 
 

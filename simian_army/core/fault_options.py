@@ -30,9 +30,9 @@ A fault may take down its target, nothing at all, or its blast radius (the other
 """
 
 STAYS = "the fault stays active until you revert it or start an agent"
-"""The text that warns users that a fault will not end on its own if both the agent and the watchdog die.
+"""The ``without_agent`` text for fault kinds that never end on their own.
 
-Fault kinds use it as their ``without_agent`` attribute.
+It warns users of what happens if both the agent and the watchdog die while the fault is active.
 """
 
 Permission: TypeAlias = tuple[str, str, str, str]
@@ -63,8 +63,8 @@ class FaultOptions(Value):
     - ``unavailable``: what the fault makes unavailable: the ``target``, ``nobody``, or everything in its
       ``blast_radius``. Faults with any other value are denied.
     - ``unavailable_for``: a method that returns ``unavailable`` for one fault, if the value depends on its parameters.
-    - ``most_unavailable``: a method that returns how many members of each group in the blast radius become unavailable.
-      Default: all. The fault's ``others`` are set before this method is called.
+    - ``most_unavailable``: a method that returns how many pods or instances become unavailable in each affected
+      workload. Default: all. The fault's ``others`` are set before this method is called.
     - ``irreversible_because``: a method that returns why a reversible fault has effects that its revert cannot undo, or
       an empty string. It is called first with a target from a listing, and later with the fault's ``others`` set.
     - ``only_removes_pods``: True if the fault makes pods unavailable only by evicting or deleting them, so the run
@@ -107,8 +107,8 @@ class FaultOptions(Value):
     Kubernetes permissions, each a list of (verb, API group, resource, subresource) like ``permissions``:
 
     - ``revert_permissions``: the permissions that a revert needs. The watchdog gets only these. Default: all.
-    - ``cluster_permissions``: the permissions needed in every namespace, because the fault reaches beyond the
-      configured ones.
+    - ``cluster_permissions``: the permissions needed cluster-wide, because the fault reaches beyond the configured
+      namespaces.
     """
 
     platform: str = ""
@@ -150,7 +150,10 @@ class FaultOptions(Value):
 
     @classmethod
     def of(cls, kind: object) -> FaultOptions:
-        """Read the options from a fault kind or its class. No other code looks up these attributes."""
+        """Collect the options that a fault kind (an instance or a class) declares, using defaults for the rest.
+
+        All other code reads the options from the result, never from the fault kind itself.
+        """
         declared = {name: getattr(kind, name) for name in _NAMES if hasattr(kind, name)}
         if "unavailable" in declared:
             declared["unavailable"] = _todays_value(declared["unavailable"])
@@ -198,11 +201,17 @@ class FaultOptions(Value):
         return _todays_value(self.unavailable if self.unavailable_for is None else self.unavailable_for(fault))
 
     def disturbs_reach(self, fault: Fault) -> bool:
-        """Return True if the recovery of the groups in the blast radius must be checked after this fault."""
+        """Return True if the fault takes down or degrades workloads beyond its target, such as those on a node.
+
+        If so, the run must check that those workloads recover.
+        """
         return self.stopped_by(fault) == BLAST_RADIUS or self.degrades is True
 
     def most_stopped(self, fault: Fault) -> int | None:
-        """Return how many members the fault takes down in each group in its blast radius, or None for all members."""
+        """Return the maximum number of pods or instances that the fault takes down in each affected workload.
+
+        Return None if the fault kind declares no limit, in which case it is assumed to take down all that it affects.
+        """
         return None if self.most_unavailable is None else int(self.most_unavailable(fault))
 
     def warnings_for(self, fault: Fault) -> tuple[str, ...]:
@@ -210,9 +219,10 @@ class FaultOptions(Value):
         return tuple(self.warnings(fault)) if self.warnings else ()
 
     def mark_swept(self, fault: Fault, others: Sequence[Target]) -> list[Target]:
-        """Flag the DaemonSet pods that this fault affects, since DaemonSet pods are otherwise assumed to be unharmed.
+        """Flag the DaemonSet pods that this fault harms. Without the flag, a DaemonSet pod is assumed to be unharmed.
 
-        ``others`` is the fault's blast radius. Return a copy of it with ``Target.facts[SWEPT]`` set on those pods.
+        ``others`` lists the objects in the fault's blast radius, such as the pods on a node. The result is a copy of
+        that list, in which the harmed DaemonSet pods have ``facts[SWEPT]`` set.
         """
         if self.affects_daemonset_pod is None:
             return list(others)
@@ -222,7 +232,7 @@ class FaultOptions(Value):
         ]
 
     def permissions_on(self, kinds: Collection[str]) -> list[Sequence[str]]:
-        """Return the permissions needed when the targets are limited to these kinds."""
+        """Return the permissions that the fault needs for these target kinds, omitting any specific to other kinds."""
         unused = [each for kind, own in self.permissions_by_kind.items() if kind not in kinds for each in own]
         return [permission for permission in self.permissions if permission not in unused]
 
@@ -237,7 +247,7 @@ class FaultOptions(Value):
         return _permissions(self.permissions if self.revert_permissions is None else self.revert_permissions)
 
     def granted_everywhere(self) -> tuple[Permission, ...]:
-        """Return the permissions that the fault needs in every namespace."""
+        """Return the permissions that the fault needs cluster-wide, not just in the configured namespaces."""
         return _permissions(self.cluster_permissions)
 
 
@@ -260,9 +270,10 @@ class _SameAs:
 
 
 def add_new_names(kind: type) -> None:
-    """Add aliases to a fault class that uses old attribute names, so that the current names work too.
+    """Make a fault class that was written for an older release work with the current attribute names.
 
-    If a class and its base class use different names for an attribute, the one that comes first in the MRO wins.
+    Each current name is added as an alias for the old one. If the class hierarchy defines both names, the definition
+    that comes first in the MRO wins.
     """
     for older, new in FAULT_KIND.items():
         if _distance(kind, older) < _distance(kind, new) or not hasattr(kind, new):

@@ -9,24 +9,25 @@ from simian_army.core.text import join_first, whole_number
 from simian_army.core.values import replace
 
 MOST = 10
-"""The maximum number of fixes that one denial lists. Further fixes are shown only as a count."""
+"""The maximum number of suggested fixes to list when a guard denies a fault. Any others are summarised as a count."""
 
 _MEMBERS = "members"
-"""The ``Fix.key`` of a suggestion to add members to a group."""
+"""The ``Fix.key`` that identifies a suggestion to scale up a workload."""
 
 
 def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
-    """Return a suggestion to scale up a group that is too small. ``noun`` names its members, such as ``pods``.
+    """Return a suggestion to scale a workload from ``now`` to ``needed`` replicas, so that a fault can be allowed.
 
-    We never suggest lowering a fleet-wide limit for the sake of one group.
+    ``noun`` is the word for the replicas, such as "pods" or "instances". Relaxing the guard's limit is deliberately not
+    suggested, because that would affect the whole fleet.
     """
     if "/DaemonSet/" in group:
         text = f"run {group} on {needed} or more nodes, or exclude the DaemonSet from faults"
     elif now == 1:
         one = f"{group} has only one {noun.removesuffix('s')}, so any fault causes an outage"
-        text = f"{one}: scale to at least {needed} if it supports replicas, or exclude the group from faults"
+        text = f"{one}: scale it to at least {needed} replicas if possible, or exclude it from faults"
     else:
-        text = f"scale {group} to at least {needed} {noun}, or exclude the group from faults"
+        text = f"scale {group} to at least {needed} {noun}, or exclude it from faults"
     return Fix("other", text, _MEMBERS, str(needed), ("group", group))
 
 

@@ -52,12 +52,12 @@ class GuardOptions(Value):
     For ``early`` guards, which may be called for thousands of targets:
 
     - ``differs``: a method that returns whether a target must be checked individually, because the verdict may depend
-      on its id, name, age or ``Target.facts``. Otherwise, group members with the same labels share one verdict. Set
-      ``differs`` to None if they can always share it. Default: always True.
+      on its id, name, age or ``Target.facts``. Otherwise, a workload's pods or instances share one verdict if they have
+      the same labels. Set ``differs`` to None if they can always share it. Default: always True.
     - ``changes``: a method that returns the first time after ``now`` at which a target's verdict may change, or None
       if it never will. Default: at any time.
 
-    For guards that need more than the scene provides:
+    For guards that need more than their input (the ``Scene``) normally provides:
 
     - ``looks_back_to``: a method that returns the earliest time that the fault history in ``scene.recent`` must cover.
       Default: a few days ago.

@@ -99,7 +99,7 @@ class ThirdPartyGuard:
     """
 
     def __init__(self, name: str, make: Callable[[], Guard], limit: float = 0) -> None:
-        """Create the guard by calling ``make`` in the guard's thread.
+        """Start a worker thread for the third-party guard, and call ``make`` in that thread to create the guard.
 
         Raises:
             PluginError: ``make`` did not return a guard, or took longer than ``limit`` seconds.
@@ -126,9 +126,9 @@ class ThirdPartyGuard:
             return self._denial(str(error) if isinstance(error, PluginError) else type(error).__name__)
 
     def looks_back_to(self, now: datetime) -> datetime:
-        """Return the earliest time that the fault history must cover for this guard.
+        """Ask the plug-in how far back it needs the fault history to go, and return that time.
 
-        If the call to the plug-in fails, return ``now``. The guard then denies all faults.
+        If the plug-in raises an error or times out, return ``now``, and deny all faults until a later call succeeds.
         """
         looks_back_to = self._looks_back_to
         if looks_back_to is None:

@@ -57,7 +57,10 @@ class Coming(Value):
 
 
 def read_coming(context: Context, agent: Leader | None, halts: Sequence[SourceAnswer]) -> Coming:
-    """Read the unfinished game days, upcoming runs and announced faults, given the leader and the current halts."""
+    """Read the unfinished game days, upcoming runs and announced faults for `simian status`.
+
+    Scheduled runs are omitted if no ``agent`` is running, or if ``halts`` shows that the fleet is halted.
+    """
     now, ledger = context.clock.now(), context.ledger
     runs, no_run = _next_runs(context, agent, halts)
     days = list(open_days(ledger, now, context.day_locks))
@@ -76,7 +79,7 @@ def print_coming(coming: Coming, now: datetime, zone: tzinfo) -> None:
         at = output.with_distance(fault.at, now, zone)
         output.section("", [f"announced: {fault.kind} on {names} at {at}"])
         for workload in fault.workloads[:SPARED]:
-            output.remedy(workload.spare, f"To spare {workload.name} on that day", output.TITLE_WIDTH + 2)
+            output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", output.TITLE_WIDTH + 2)
     awaited = (f"{each.run.entry} will run after the rollout of {each.workload}" for each in coming.awaited)
     output.section("waiting", awaited)
 
@@ -91,9 +94,10 @@ def next_run_text(runs: Mapping[str, datetime], now: datetime, zone: tzinfo) -> 
 def _next_runs(
     context: Context, agent: Leader | None, halts: Sequence[SourceAnswer]
 ) -> tuple[Mapping[str, datetime], str]:
-    """Return each monkey's next run time, and a message to show if there are no such times.
+    """Return ``(times, message)``, where ``times`` maps each monkey to the time of its next run.
 
-    The message gives the reason, such as a halt. If no agent is running, both values are empty.
+    If ``times`` is empty, the message explains why, for example "none while the fleet is halted". If no agent is
+    running, both values are empty.
     """
     if agent is None or (agent.config and agent.config.by_command):
         return {}, ""

@@ -1,6 +1,6 @@
-"""Complete names in the shell, without reading secrets or contacting servers.
+"""Shell tab completion for the names of monkeys, faults and plug-ins.
 
-If the configuration is invalid, no names from it are suggested.
+Completion never reads secrets or contacts servers. If the configuration is invalid, no names from it are suggested.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from simian_army.core.plugins import KINDS, installed
 
 
 def monkey_names(context: typer.Context) -> list[str]:
-    """Return the names of the monkeys in the configuration that the command line selects."""
+    """Return the monkey names for tab completion, from the file given with ``-c`` or the default configuration."""
     from simian_army.config.load import load_monkeys
 
     before_command = context.find_root().params.get("config")  # its callback does not run during completion

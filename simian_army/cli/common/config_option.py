@@ -16,7 +16,10 @@ FOR_SEVERAL_FLEETS = ("status", "halt", "resume", "revert", "coverage")
 
 
 def collect_configs(command: Any) -> None:
-    """Make ``-c`` repeatable for a command and its subcommands, including any ``-c`` before the command name."""
+    """Make a command and its subcommands collect every ``-c`` option instead of keeping only the last.
+
+    An option before the command name counts too, so ``simian -c a.yaml status -c b.yaml`` uses both files.
+    """
     for option in command.params:
         if option.name == "config":
             option.callback = partial(_read_option, is_list=option.multiple)

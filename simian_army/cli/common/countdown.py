@@ -36,9 +36,10 @@ class Countdown(Struct):
     _due: float = 0.0
 
     def show_run(self, run: RunRecord, then: str, short_then: str = "") -> None:
-        """Show a countdown for whatever the run is currently waiting for.
+        """Show a countdown to the end of the run's current wait, such as the end of a fault.
 
-        While a fault is active, the text ``then`` is added to say what happens next, such as "reverted".
+        ``then`` describes what happens when an active fault ends. For example, "reverted" is shown as ", then
+        reverted".
         """
         wait = current_wait(run, self.clock.now())
         self.show(wait, *((then, short_then) if wait and wait.what == HELD else ()))
@@ -48,9 +49,10 @@ class Countdown(Struct):
         self.show(Wait("waiting for an approval", until))
 
     def show(self, wait: Wait | None, then: str = "", short_then: str = "") -> None:
-        """Show what the command is waiting for, followed by its next action, ``then``.
+        """Update the countdown line. Call this repeatedly while waiting.
 
-        If ``short_then`` is given, it replaces ``then`` on a narrow terminal. Call this repeatedly while waiting.
+        The line shows what the command is waiting for, the time left, and what happens next (``then``). ``short_then``
+        is an optional shorter version of ``then`` for narrow terminals.
         """
         at = self.clock.monotonic()
         if wait != self._wait:

@@ -80,11 +80,11 @@ def print_summary(summary: SummaryData) -> None:
 
 
 def print_event(event: AuditEvent) -> None:
-    """Print one event of a run, skipping information that the user would otherwise see twice.
+    """Print one event of a run, unless it would repeat other output.
 
-    This skips the intent to inject a fault (INTENDED), because the injection is printed next, and a target's recovery
-    (CLOSED), because the fault's result includes it. It also skips the warnings for an approved fault, which the
-    approver has already seen.
+    Three things are left out: the INTENDED event, because the injection is printed right after it; a CLOSED event that
+    reports a recovery, because the fault's result reports it too; and the warnings for an approved fault, because the
+    approver has already seen them.
     """
     if not IntentData.of(event).approved:
         print_warnings(target_name(event), CheckedData.of(event).warnings)
@@ -158,10 +158,10 @@ def _print_nothing_found(summary: SummaryData) -> None:
 
 
 def print_denied(summary: SummaryData, *, with_change: bool = True) -> None:
-    """Print the targets on which a guard denied a fault.
+    """Print each target that a guard denied, with the guard's reason.
 
-    Targets with the same reason, such as the pods of one workload, share a line. If ``with_change`` is True, also print
-    how to allow the fault.
+    Targets that were denied for the same reason, such as the pods of one workload, share a line. If ``with_change`` is
+    True, also print how to allow the fault.
     """
     targets: dict[tuple[str, str, str], list[str]] = {}
     for target, verdict in summary.denials():

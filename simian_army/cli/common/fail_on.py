@@ -42,9 +42,10 @@ FailOnOption = Annotated[
 def run_test(
     context: Context, run: Callable[[], Result], fail_on: FailOn | None, tests: Sequence[tuple[str, str]]
 ) -> int:
-    """Call ``run`` and return its exit code, or a failing exit code if a ``fail_on`` condition is met.
+    """Call ``run`` and return its exit code, or 1 if the ``--fail-on`` condition is met.
 
-    ``tests`` are the (monkey, target) pairs to check for earlier failures that are still unresolved.
+    ``tests`` lists what is being tested, as (monkey, target) pairs. With ``--fail-on``, the command fails if one of
+    these tests failed earlier and that failure is still unresolved.
     """
     if fail_on is None:
         return run().exit_code

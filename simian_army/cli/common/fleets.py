@@ -22,9 +22,9 @@ from simian_army.core.values import Value
 SUFFIXES = (".yaml", ".yml")
 
 KEEP_ORDER = 1.0
-"""Seconds to wait so that the fleets' results can be printed in command-line order.
+"""How long to hold back results, in seconds, so that fleets are printed in the order given on the command line.
 
-Results that take longer are printed as they arrive.
+After this time, results are printed as they arrive.
 """
 
 TIMEOUT = 120.0
@@ -48,10 +48,10 @@ def is_several(paths: Sequence[Path]) -> bool:
 
 
 def for_each_fleet(paths: Sequence[Path], act: Callable[[Path], FleetResult], failure: str, *, as_json: bool) -> int:
-    """Call ``act`` with each configuration file in parallel, and return the worst exit code.
+    """Call ``act`` with each fleet's configuration file in parallel, and return the worst exit code.
 
-    Whatever ``act`` prints appears below the fleet's result line, and its JSON documents get a ``config_file`` field.
-    If any fleets failed, a final line lists them after the text in ``failure``.
+    Each fleet gets a result line, followed by anything that ``act`` printed. JSON output gets a ``config_file`` field.
+    If any fleets failed, a final line lists them; ``failure`` is the start of that line, such as "not halted".
     """
     files = config_files(paths)
     printed = {file: output.Captured([], []) for file in files}

@@ -64,9 +64,10 @@ class Screen(Struct):
 
     @contextmanager
     def showing(self) -> Iterator[None]:
-        """If stdout is a file or a pipe, reserve it for the report.
+        """Set up the output for a game day, so that ``simian gameday FILE > report.md`` captures only the report.
 
-        In that case, progress goes to stderr inside the ``with`` block, and the report is printed when the block ends.
+        If stdout is a file or a pipe, progress goes to stderr inside the ``with`` block, and the report goes to stdout
+        when the block ends. This does not apply with ``--json``.
         """
         self._countdown = Countdown(self.context.clock, self.context.zone, output.note if self.as_json else output.say)
         is_piped = not self.as_json and sys.stdout is not None and not sys.stdout.isatty()  # None if a shell closed it
@@ -79,7 +80,7 @@ class Screen(Struct):
             raise self._errors[0]
 
     def print_beginning(self, day: GameDayProgress, remark: str) -> None:
-        """Print the game day's ID and name, followed by ``remark``, which may explain what Ctrl-C does, for example."""
+        """Print the game day's ID and name, followed by a ``remark`` such as "Ctrl-C reverts everything"."""
         resumed = f", resumed (interruption {day.resumed})" if day.resumed else ""
         first = f", from step {day.first}" if day.first > 1 else ""
         self.say(f"game day {day.id}{resumed}{first}: {day.name}", "bold")
@@ -151,7 +152,7 @@ class Screen(Struct):
         elif what == NOTED:
             self.announce(NoteData.of(event).note)
         elif what == WAITS and (waits_for := WaitData.of(event).waits_for) != FOR_TIME:
-            awaited = "the halt to be lifted, then for an operator" if waits_for == FOR_RESUME else "an operator"
+            awaited = "the halt to be lifted and an operator to confirm" if waits_for == FOR_RESUME else "an operator"
             self.announce(f"waiting for {awaited} ({data.why}); next step: {day.title(data.number)}")
         elif what == DAY_STARTED and DayStartData.of(event).is_resumed:
             self.announce(f"{event.actor} resumed the game day after an interruption")
@@ -164,7 +165,7 @@ class Screen(Struct):
         self.announce(f"step {number} of {len(day.planned)}: {f'{name} ({what})' if name else what}")
 
     def _print_step(self, follower: Follower, ended: AuditEvent) -> None:
-        """Print a step's result, and which targets were denied."""
+        """Print the result of a finished step, along with any targets that the guards denied."""
         data = StepEndData.of(ended)
         number, state = data.number, state_of(data.state)
         has_started = number in self._announced

@@ -54,7 +54,7 @@ def has_keyboard() -> bool:
 class Seat(Struct):
     """A terminal session that shows a game day's progress and accepts typed commands.
 
-    ``_prompted`` is the most recent pause during which the available commands were listed.
+    ``_prompted`` remembers the last pause at which the user was prompted, so that each pause prompts only once.
     """
 
     screen: Screen
@@ -106,7 +106,7 @@ class Seat(Struct):
                 return self._report_loss(is_sure=is_led is False)
             if clock.wait(screen.stop, POLL_INTERVAL):
                 screen.announce(
-                    f"detached; {day.id} is still running. To stop it, run `{simian('day stop {}', day.id)}`"
+                    f"stopped watching; {day.id} is still running. To stop it, run `{simian('day stop {}', day.id)}`"
                 )
                 return INTERRUPTED
 

@@ -134,7 +134,9 @@ def moment_of(text: str, clock: Clock) -> datetime:
 
 
 def read_config_leniently(config: Path) -> LoadedConfig:
-    """Read the configuration, skipping invalid monkeys and sections that are not needed to stop or revert faults.
+    """Read the configuration for a command that stops or reverts faults, tolerating errors where possible.
+
+    Errors in parts that such a command does not need, such as the monkeys, are printed and then ignored.
 
     Raises:
         ConfigError: a section that a revert needs is invalid.

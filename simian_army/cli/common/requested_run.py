@@ -1,4 +1,7 @@
-"""Follow a run that the agent executes for `simian once`. `local_progress.py` does the same without an agent."""
+"""Send a `simian once` request to the running agent, and print the run's progress.
+
+If no agent is running, the run happens in the CLI process, and `local_progress.py` prints its progress instead.
+"""
 
 from __future__ import annotations
 
@@ -131,7 +134,7 @@ class RequestedRun(Struct):
             print_event(event)
 
     def _is_printed_later(self, event: AuditEvent) -> bool:
-        """Return True if this event need not be printed, because later output, such as the run's summary, covers it."""
+        """Return True if the event can be skipped because later output, such as the run's summary, will report it."""
         if event.phase is Phase.DENIED:
             return event.target not in self.needed_approval  # the run's summary lists all denials
         if event.phase is Phase.OBSERVED:
@@ -146,7 +149,7 @@ def _refusal(answer: AuditEvent) -> Result:
 
 
 def still_pending_text() -> str:
-    """Return a message about what happens to a fault that is still unapproved when the command stops waiting."""
+    """Return the message to print if the command stops waiting before a fault has been approved."""
     return (
         f"still waiting for approval: the agent (`{simian('run')}`) will inject the fault once it is approved; "
         f"see `{simian('status')}`"
@@ -156,7 +159,10 @@ def still_pending_text() -> str:
 def print_run_result(
     record: RunRecord, options: RunOptions, not_reverted: int = 0, summary: Json | None = None
 ) -> Result:
-    """Print and return the run's result. ``summary`` is extra JSON output for a run executed in this process."""
+    """Print and return the run's result.
+
+    If the run happened in this process rather than in the agent, ``summary`` holds extra fields for ``--json``.
+    """
     found = with_left(run_result(record), not_reverted)
     if options.as_json:
         ending, steady_state = {"gaps": record.gaps, "verdict": found.as_json()}, steady_state_json(record)

@@ -21,9 +21,9 @@ COLORS: Mapping[Word, str] = {"failed": "red", "inconclusive": "yellow", "not te
 STEADY_STATE_COLORS = {"held": "green", "broken": "red", "inconclusive": "yellow"}
 
 STILL_WATCHED = timedelta(minutes=1)
-"""Monitoring of a rollout is considered interrupted if it has written no event for this long.
+"""How long a rollout's monitor may go without writing to the ledger before it is assumed to have stopped.
 
-An active monitor writes its samples to the ledger at shorter intervals.
+A running monitor records its samples more often than this.
 """
 
 
@@ -77,7 +77,7 @@ def read_last_run(context: Context, *, is_led: bool) -> LastRun | None:
 
 
 def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
-    """Return the latest rollout that the immune system (rollout monitoring) saw in the last 24 hours, if any."""
+    """Return the result of the latest rollout that the agent monitored, or None if there was none in 24 hours."""
     now, ledger = context.clock.now(), context.ledger
     first = ledger.first_seq(now - timedelta(days=1))
     seen = ledger.with_key(f"{ROLLOUT}/", after=first - 1) if first else ()

@@ -63,7 +63,9 @@ def stopped_group_text(attempt: Attempt) -> str:
     since, outcome = (
         (f"{attempt.stopped.since:%Y-%m-%d %H:%M:%S} UTC", attempt.stopped.outcome) if attempt.stopped else ("", "")
     )
-    return f"faults on {group_name(attempt)} blocked since {since} because run {attempt.run} failed: {outcome}"
+    return (
+        f"faults on {group_name(attempt)} have been blocked since {since} because run {attempt.run} failed: {outcome}"
+    )
 
 
 def print_next_steps(run: str, group: str, indent: int) -> None:

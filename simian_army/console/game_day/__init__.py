@@ -1,1 +1,4 @@
-"""The *game day* view. ``shown_day.py`` reads the data, ``view.py`` builds the page, ``buttons.py`` has the actions."""
+"""The console's game day page.
+
+``shown_day.py`` reads the data, ``view.py`` builds the page, and ``buttons.py`` handles button presses.
+"""

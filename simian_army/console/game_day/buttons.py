@@ -1,4 +1,8 @@
-"""Start game days from the files passed to the console, and send commands to any game day."""
+"""Handle the buttons on the game day page.
+
+Users can start a game day from one of the console's configured files. They can also send commands, such as pause or
+stop, to any running game day, even one that was started elsewhere.
+"""
 
 from __future__ import annotations
 
@@ -91,7 +95,7 @@ class Starter(Struct):
         return day in self._led and not self._led[day].done()
 
     def error(self, day: str) -> str:
-        """Return the error that ended this console's thread for a game day, or an empty string."""
+        """If this console ran the game day and it ended with an exception, return the message. Otherwise, return ""."""
         thread = self._led.get(day)
         return str(thread.exception() or "") if thread and thread.done() else ""
 

@@ -74,7 +74,7 @@ def _waiting(shown: ShownDay, wait: Waiting) -> Headline:
     if wait.what == FOR_TIME:
         text = f"Next, at {shown.time(wait.until)}: {day.title(coming)}"
         return Headline(RUNNING, "Pause", sentence(text), _timer(wait.until - shown.now), f"until step {coming}")
-    limit = f"If it is still waiting at {shown.time(wait.until)}, the game day will end."
+    limit = f"The game day will end if it is still waiting at {shown.time(wait.until)}."
     waited = _timer(shown.now - wait.since), "waited so far"
     if wait.what == FOR_PERSON:
         text = f"{sentence(wait.why)} Step {coming} starts when a participant confirms. {limit}"

@@ -1,4 +1,7 @@
-"""Plot the measurements taken so far by the probes of a game day, its steps and their monkeys."""
+"""Plot the probe measurements that a game day has recorded so far.
+
+A probe can belong to the whole game day, to one step, or to the monkey that a step runs.
+"""
 
 from __future__ import annotations
 

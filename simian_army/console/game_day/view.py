@@ -46,7 +46,7 @@ class ListedDay(Value):
 
     @property
     def state(self) -> Headline:
-        """The game day's result, or else whether it is running, interrupted or unfinished."""
+        """The status to show in the list: the result if there is one, or "Running", "Interrupted" or "Unfinished"."""
         day = self.day
         if day.result:
             return result_headline(day.result, day.why, dry_run=day.dry_run)
@@ -132,7 +132,7 @@ def _recent_days(context: Context) -> list[ListedDay]:
 def _most_urgent(recent: Sequence[ListedDay]) -> str:
     """Return the ID of the game day to show by default.
 
-    This is the newest one that is still running and is not a dry run or, if there is none, the newest overall.
+    Prefer the newest running game day, ignoring dry runs. If none is running, use the newest in the list.
     """
     running = (each for each in recent if each.is_led is not False and not each.day.dry_run)
     return next((each.day.id for each in (*running, *recent)), "")
