@@ -47,7 +47,10 @@ NEVER_OF_A_FAULT = frozenset(
         Phase.COMPARED,
     }
 )
-"""The phases of events that never refer to a fault."""
+"""The ledger event types (phases) that are not about a particular fault, such as a halt.
+
+Their counters are initialized only once per monkey, instead of once for each fault kind as well.
+"""
 
 SHORT_STEPS = (0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 LONG_STEPS = (1, 5, 15, 30, 60, 120, 300, 600, 1800, 3600, 14400, 43200)
@@ -63,7 +66,11 @@ class BoundedLabel:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def __call__(self, value: object) -> str:
-        """Return the label value to use: the value itself, ``none`` if it is empty, or ``other`` beyond the limit."""
+        """Return the Prometheus label value to report for ``value``.
+
+        An empty value becomes ``none``. Once ``max_values`` distinct values have been seen, any new one becomes
+        ``other``.
+        """
         text = str(value) if value else NO_VALUE
         with self._lock:
             if text not in self._values and len(self._values) >= self.max_values:
@@ -182,14 +189,17 @@ class Metrics:
         )
         yield GaugeMetricFamily(
             "simian_stopped_lines",  # the released name; "lines" means groups
-            "Number of target groups in which faults are paused until a failed run is analysed",
+            "Number of groups (such as Deployments) in which faults are paused until a failed run is analysed",
             self.open_counts.stopped_groups(),
         )
         if self.agent_status:
             yield from _read_agent_status(self.agent_status, self._monkey_label)
 
     def _bounded(self, labels: FaultLabels) -> FaultLabels:
-        """Limit the cardinality of the fault label. Workload labels need no limit, because fault budgets cap them."""
+        """Return the labels, with ``fault`` replaced by ``other`` if that label already has too many distinct values.
+
+        The workload labels need no such limit, because the safety budgets restrict how many workloads can be affected.
+        """
         return labels._replace(fault=self._fault_label(labels.fault))
 
     def _coverage(self) -> Iterator[Metric]:

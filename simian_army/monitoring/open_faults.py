@@ -56,8 +56,8 @@ class FaultLabels(NamedTuple):
 class OpenFault(Value):
     """An active fault, as tracked for the metrics.
 
-    ``affected`` holds the metric labels of the target, followed by those of the other workloads that must recover from
-    the fault. ``injected`` is the time of the injection, or None if this process did not see it.
+    ``affected`` has one set of metric labels for each workload that must recover from the fault, starting with the
+    target's own. ``injected`` is when the fault was injected, or None if this process did not observe the injection.
     """
 
     affected: Sequence[FaultLabels]
@@ -134,7 +134,7 @@ class OpenFaultCounts(Struct):
             return sum(fault.stuck for fault in self._open.values())
 
     def stopped_groups(self) -> int:
-        """Return the number of groups in which faults are blocked until a failed run is analysed."""
+        """Return how many groups, such as Deployments, have faults paused because a failed run awaits analysis."""
         with self._lock:
             return len(set(self._stopped_groups.values()))
 

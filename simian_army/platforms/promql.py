@@ -50,7 +50,10 @@ _MATCHER = re.compile(r"""\s*[a-zA-Z_][a-zA-Z0-9_]*\s*(?:=~|!~|!=|=)\s*(?:"(?:\\
 
 
 class Placeholder(Value):
-    """A placeholder in a string delimited by ``quote``. ``pattern`` is true if the string is a regular expression."""
+    """A placeholder, such as ``$namespace``, inside a PromQL string literal.
+
+    ``quote`` is the literal's quote character, and ``pattern`` is true if the literal is a regular expression.
+    """
 
     name: str
     quote: str
@@ -73,7 +76,7 @@ Part: TypeAlias = str | Placeholder
 
 
 class Query(Value):
-    """A configured query, split at its placeholders."""
+    """A PromQL query from the configuration, parsed into literal text and placeholders such as ``$namespace``."""
 
     text: str
     parts: tuple[Part, ...]
@@ -84,7 +87,9 @@ class Query(Value):
         return frozenset(part.name for part in self.parts if isinstance(part, Placeholder))
 
     def fill(self, values: Mapping[str, str]) -> str:
-        """Return the query for one target; ``values`` must have an entry for each placeholder in ``names``.
+        """Return the query text with each placeholder replaced by its escaped value.
+
+        ``values`` must have an entry for every placeholder that the query uses.
 
         Raises:
             ValueError: a value cannot be encoded.
@@ -93,10 +98,10 @@ class Query(Value):
 
 
 def parse(text: str, names: Sequence[str] = NAMES) -> Query:
-    """Parse a query that may contain the placeholders ``names``.
+    """Parse a PromQL query with placeholders such as ``$namespace``. ``names`` lists the allowed placeholders.
 
     Raises:
-        ValueError: a placeholder is unknown, or is in a position where its value could alter the query.
+        ValueError: a placeholder is unknown, or is placed where its value could change the query's structure.
     """
     check_length(text)
     if not text.strip():
@@ -139,7 +144,7 @@ def _split_at_placeholders(text: str, names: Sequence[str], *, pattern: bool) ->
     parts += [inner[end:], quote]
     literals = [part for part in parts if isinstance(part, str)]
     if pattern and any(re.search(_UNSAFE_PATTERN, re.sub(_SELF_CONTAINED, "x", part)) for part in literals):
-        rule = "placeholders cannot take a quantifier or be mixed with regex flags, complex escapes or complex classes"
+        rule = "a quantifier, flag, escape or character class in this regex could change what its placeholders match"
         raise ValueError(f"{quoted(text)}: {rule}; use only simple patterns such as [a-z0-9]+ around them")
     if any(part.endswith("\\") for part in literals):
         raise ValueError(f"{quoted(text)}: a placeholder must not follow a backslash")
@@ -186,7 +191,10 @@ def node_of(target: Target) -> str:
 
 
 def post_query(server: ProbeServer, path: str, form: Pairs) -> ProbeResponse:
-    """POST a PromQL query, requesting the newest values from servers that support it.
+    """POST a PromQL query and return the response.
+
+    An extra parameter makes VictoriaMetrics include its most recent samples. If the server rejects that parameter, the
+    query is sent again without it.
 
     Raises:
         PlatformError: the server did not respond, or its response is incomplete.
@@ -198,6 +206,9 @@ def post_query(server: ProbeServer, path: str, form: Pairs) -> ProbeResponse:
 
 
 def described_warnings(server: ProbeServer, warnings: Sequence[str] | None) -> str:
-    """Describe the server's warnings, which mean that a result may be incomplete; empty if there are none."""
+    """Format the warnings in a query response as one message, or return an empty string if there are none.
+
+    A warning means that the query's result may be incomplete.
+    """
     real = [warning for warning in warnings or () if not warning.startswith(HINT)]
     return f"the server returned warnings: {server.said('; '.join(real))}" if real else ""

@@ -26,14 +26,20 @@ LONGEST_MESSAGE = 1024
 """The maximum message size in bytes that the API server accepts."""
 
 LONGEST_COMMAND = 640
-"""The maximum size in bytes of a repair command, which may name many nodes. Commands are never truncated."""
+"""The longest repair command to include in an Event's message, in bytes.
+
+A command that names many nodes can exceed this. It is never truncated; the Event points to `simian status` instead.
+"""
 
 NEWS = frozenset({Phase.INJECTED, Phase.REVERTED, Phase.CLOSED, Phase.STUCK, Phase.UNKNOWN})
 """The fault phases that produce an Event."""
 
 
 def events_of_run(fleet: str, run: Sequence[AuditEvent], new: Iterable[AuditEvent]) -> Iterator[ObjectEvent]:
-    """Yield the Kubernetes Events for a run's ``new`` ledger events. ``run`` holds all events, including ``new``."""
+    """Yield the Kubernetes Events to write for the ledger records in ``new``.
+
+    ``run`` provides the context: it holds all of the run's ledger records so far, including the new ones.
+    """
     intents = {event.target: event for event in run if event.phase is Phase.INTENDED}
     intents = {target: event for target, event in intents.items() if IntentData.of(event).platform == "kubernetes"}
     news = _News(fleet, read_record(run), intents)
@@ -118,7 +124,10 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
 
 
 def _detail(event: AuditEvent, target: ObjectReference) -> str:
-    """Return an event's details, omitting error text that could reveal a Secret's value to readers of the Event."""
+    """Return the details of a ledger event, for use in a Kubernetes Event's message.
+
+    If the target is a Secret, error text from other components is left out, because it could quote the Secret's value.
+    """
     is_our_text = RevertFailure.from_data(EndData.of(event)).reason.code in (Code.LOST_MARK, Code.EDIT_CONFLICT)
     if target.kind == "secret" and event.phase in (Phase.STUCK, Phase.UNKNOWN) and not is_our_text:
         return "see the agent's log for the error"  # an admission webhook or a plug-in may quote the value

@@ -41,7 +41,7 @@ class Subscription(Value):
         return self.hears(event.phase, EventData.of(event).notified_owners)
 
     def hears(self, phase: Phase, owners: Iterable[str]) -> bool:
-        """Return True if the notifier subscribes to this event type (``phase``) for targets with these owners."""
+        """Return whether this notifier should receive an event of type ``phase`` about a target owned by ``owners``."""
         return phase in self.phases and (not self.owners or is_any_of(owners, self.owners))
 
 
@@ -68,7 +68,7 @@ class Notifications(Value):
             channel.put(notice)
 
     def hears(self, phase: Phase, owners: Iterable[str]) -> bool:
-        """Return True if any notifier subscribes to this event type (``phase``) for targets with these owners."""
+        """Return whether any notifier would receive an event of type ``phase`` about a target owned by ``owners``."""
         return any(subscription.hears(phase, owners) for subscription in self.subscriptions)
 
     def tell(self, event: AuditEvent) -> str:
@@ -173,7 +173,7 @@ class Channel(Struct):
     def send_once(self, notice: Notice) -> str:
         """Send a notification now, without retries. Return the failure reason, or an empty string on success."""
         if self._hanging_call and not self._hanging_call.is_set():
-            return f"an earlier notification is still being sent after more than {self.timeout:g} s"
+            return f"the notifier has been stuck on an earlier notification for more than {self.timeout:g} s"
         done, errors = threading.Event(), list[str]()
 
         def call() -> None:

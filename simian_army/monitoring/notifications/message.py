@@ -63,7 +63,7 @@ NEXT_STEPS = {
         "new faults are blocked, and active faults are being reverted (see `simian status{config}`). `simian "
         "resume --reason TEXT{config}` lifts the halt, and lists any halts that other teams must lift."
     ),
-    Phase.RESUMED: "monkeys run on schedule again, unless another halt is in effect; see `simian status{config}`.",
+    Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect; see `simian status{config}`.",
     Phase.COMPARED: "`simian audit --phase compared{config}` lists the earlier comparisons.",
 }
 
@@ -144,7 +144,7 @@ def _finding_headline(event: AuditEvent, target: str) -> str:
 def _context_lines(event: AuditEvent, fleet: str) -> list[str]:
     modes = [
         *(["dry run: no target was changed"] if event.dry_run else []),
-        *(["embedded: a simulated cluster"] if event.embedded else []),
+        *(["embedded: the cluster is simulated"] if event.embedded else []),
     ]
     time = f"{event.at:%Y-%m-%d %H:%M:%S} UTC"
     return [
@@ -192,15 +192,15 @@ def _next_step(event: AuditEvent) -> str:
 
 
 def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
-    """Return the part of a run's announcement that explains how to exempt each workload on the day of the run."""
+    """Return instructions for excluding each workload from faults on the day of an announced run."""
     lines = [
-        f"to spare {plain(workload.name)} on the day of the run: `{workload.spare}`"
+        f"to exclude {plain(workload.name)} from faults on the day of the run: `{workload.spare}`"
         for workload in workloads[:MAX_COMMANDS]
         if _COMMAND.fullmatch(workload.spare)
     ]
     if left := len(workloads) - len(lines):
         lines.append(
-            f"to spare {f'the remaining {left}' if lines else 'a workload'} on the day of the run, "
+            f"to exclude {f'the remaining {left}' if lines else 'a workload'} from faults on the day of the run, "
             f"set the annotation {SPARE_ON}."
         )
     return "\n".join(lines)

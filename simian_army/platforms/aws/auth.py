@@ -66,11 +66,11 @@ class CallerIdentity(Value):
 
 @dataclass(slots=True)
 class Login:
-    """An authenticated session for one account.
+    """An authenticated session for one AWS account.
 
-    ``expected`` is the expected account ID. If it is empty, any configured account is accepted; if no accounts are
-    configured either, any account is accepted. If this login uses an assumed role, ``root`` is the login whose
-    credentials are used to assume it. ``load_session`` reloads the credentials.
+    The credentials must belong to the account ``expected``. If that is empty, they may belong to any configured
+    account, or to any account at all if none are configured. For an assumed role, ``root`` is the login that assumes
+    it. ``load_session`` reloads the credentials.
 
     Clients are created on first use, one for reads and one for writes in each service and region. Clients are
     thread-safe; the session is not, so it is used under the lock.
@@ -97,7 +97,9 @@ class Login:
         return self.expected or self.caller().account
 
     def caller(self, *, fresh: bool = False) -> CallerIdentity:
-        """Return the caller's verified AWS identity. If ``fresh`` is True, refresh a result older than a minute.
+        """Return the AWS identity that the credentials belong to, after checking that its account is allowed.
+
+        The result is cached. With ``fresh=True``, it is fetched again if it is more than a minute old.
 
         Raises:
             Forbidden, PlatformError: the identity cannot be read, or the account is not allowed by the configuration.

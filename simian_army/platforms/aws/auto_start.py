@@ -34,7 +34,10 @@ def name_of(mark: Mark, target: str) -> str:
 
 
 class StartSchedule(Value):
-    """The schedule that restarts the instance with the ARN ``target``. The scheduler assumes the IAM role ``role``."""
+    """An EventBridge Scheduler schedule that restarts an instance that a fault has stopped.
+
+    ``target`` is the instance's ARN, and ``role`` is the IAM role that the scheduler assumes to start it.
+    """
 
     region_client: RegionClient
     arn: Arn

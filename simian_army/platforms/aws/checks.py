@@ -228,7 +228,8 @@ def _try_on_absent_object(region_client: RegionClient, action: str) -> Evidence:
     except SimianError as error:
         return Evidence(holds=False, detail=str(error))
     return Evidence(
-        holds=False, detail=f"{region_client.scope}: {action}: a test request for a nonexistent resource succeeded"
+        holds=False,
+        detail=f"{region_client.scope}: {action}: a test request for a nonexistent resource unexpectedly succeeded",
     )
 
 

@@ -41,7 +41,7 @@ A request with one of these is sent without a page size, because ELB and EC2 oft
 
 
 class RegionClient(Value):
-    """Sends requests with the credentials of ``login`` to one region."""
+    """An AWS API client for one account and region. ``login`` provides the credentials."""
 
     login: Login
     region: str

@@ -43,7 +43,9 @@ class MetricReader(Value):
         wanted = Scopes((tuple(scopes),))
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]
         if len(clients) != 1:
-            raise PlatformError(f"{len(clients)} regions match {', '.join(scopes)}: specify the metric's region")
+            raise PlatformError(
+                f"{len(clients)} regions match {', '.join(scopes)}, but exactly one must; specify the metric's region"
+            )
         dimensions = [{"Name": name, "Value": value} for name, value in metric.dimensions.items()]
         stat = {
             "Metric": {"Namespace": metric.namespace, "MetricName": metric.name, "Dimensions": dimensions},

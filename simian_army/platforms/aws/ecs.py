@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
 SERVICE, CLUSTER = "Service", "Cluster"
-"""The kinds of an ECS task's two parents, whose tags also apply to the task.
+"""The kind names for an ECS service and an ECS cluster. A task inherits the tags of its service and its cluster.
 
 ``SERVICE`` is also part of a task's ``Target.group``: ``account/region/Service/CLUSTER/NAME``.
 """
@@ -93,9 +93,10 @@ def clusters_of(region_client: RegionClient, arn: str) -> list[Cluster]:
 
 
 def cluster_levels(found: Sequence[Cluster]) -> dict[str, Level]:
-    """Read the tags of these ECS clusters, which can opt their tasks and services in to or out of faults.
+    """Read the tags of these ECS clusters, and return a ``Level`` for each cluster, keyed by name.
 
-    Return a ``Level`` for each cluster name. Its ``labels`` are the tags, or None if they cannot be read.
+    A cluster's tags can enable or disable faults for its tasks and services. ``Level.labels`` holds the tags, or None
+    if they cannot be read.
     """
     tags: dict[str, Mapping[str, str]] = {}
     try:
@@ -130,7 +131,7 @@ def _tags(obj: Json) -> dict[str, str]:
 
 
 def last_part(arn: str) -> str:
-    """Return the name of a cluster or service, or the id of a task."""
+    """Return the last segment of an ECS ARN: a cluster name, a service name or a task ID."""
     return arn.rpartition("/")[2]
 
 

@@ -63,7 +63,7 @@ def _serving(cluster: ecs.Cluster, service: Json, tasks: Sequence[Json]) -> Sequ
 
 
 def _healthy_targets(cluster: ecs.Cluster, service: Json) -> Iterator[list[Json]]:
-    """Yield the healthy targets of each application or network load balancer that checks the tasks."""
+    """Yield a list of healthy targets for each Application or Network Load Balancer that the ECS service uses."""
     sets = [each for each in service.get("taskSets") or () if each.get("status") == "PRIMARY"]
     for balancer in (sets[0] if sets else service).get("loadBalancers") or ():
         # After an ECS blue/green deployment, the tasks can be in either target group.
@@ -79,7 +79,11 @@ def _healthy_targets(cluster: ecs.Cluster, service: Json) -> Iterator[list[Json]
 
 
 def _is_among(task: Json, targets: Sequence[Json], instances: Mapping[str, str | None]) -> bool:
-    """Return whether a task is one of these load balancer targets, matched by IP address or instance and host port."""
+    """Return whether an ECS task is one of these load balancer targets.
+
+    A task that has its own IP address is matched by that address. Other tasks are matched by EC2 instance and host
+    port.
+    """
     if addresses := _addresses(task):
         return any(target["Id"] in addresses for target in targets)
     instance = instances.get(task.get("containerInstanceArn", ""))

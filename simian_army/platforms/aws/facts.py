@@ -114,7 +114,7 @@ def lifecycle(obj: Json) -> str:
 
 
 def in_service(obj: Json) -> list[str]:
-    """Return the instance ids of a group's healthy, in-service members."""
+    """Return the IDs of the healthy, in-service instances in an Auto Scaling group."""
     return [
         str(member.get("InstanceId"))
         for member in _members(obj)
@@ -132,13 +132,16 @@ def weights(obj: Json) -> dict[str, int]:
 
 
 def changing_members(obj: Json) -> list[str]:
-    """Describe each member of a group that is not in service, such as ``i-0a1b is Pending:Wait``, in sorted order."""
+    """Describe the instances in an Auto Scaling group that are not in service.
+
+    Return a sorted list of messages such as ``i-0a1b is Pending:Wait``.
+    """
     members = [(member.get("InstanceId"), member.get("LifecycleState")) for member in _members(obj)]
     return sorted(f"{name} is {state}" for name, state in members if state != IN_SERVICE)
 
 
 def suspended(obj: Json) -> list[str]:
-    """Return the suspended processes of a group, sorted."""
+    """Return the sorted names of an Auto Scaling group's suspended processes, such as ``Launch``."""
     processes = obj.get("SuspendedProcesses")
     if not isinstance(processes, list):
         return []

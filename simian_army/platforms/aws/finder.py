@@ -184,7 +184,11 @@ def _group(region_client: RegionClient, obj: Obj) -> Target:
 
 
 def _matches(selector: Selector, needs: Sequence[TagRequirement], obj: Obj, name_field: str) -> bool:
-    """Return whether an object's tags and names match the selector. ``name_field`` is the key of its ID or name."""
+    """Return whether an AWS resource meets the tag requirements in ``needs`` and matches the selector's name patterns.
+
+    ``name_field`` is the field that identifies the resource, such as ``InstanceId``. An instance's Name tag is matched
+    as well as its ID.
+    """
     if not tag_queries.holds(needs, obj["Tags"]):
         return False
     own_names = [

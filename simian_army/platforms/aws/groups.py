@@ -67,7 +67,7 @@ class Group(Value):
         return f"{self.scope}/{self.kind}/{self.name}"
 
     def needs(self, group_tag: str) -> tuple[TagRequirement, ...]:
-        """Return the tag requirements that select the group's members."""
+        """Return the tag requirements that match the instances in this group."""
         if self.kind == ASG:
             return (tag_is(MEMBER, self.name),)
         return (tag_is(group_tag, self.name), TagRequirement(MEMBER, None, wanted=False))
@@ -96,7 +96,11 @@ def group_in_fields(fields: tuple[tuple[str, str], ...]) -> Group | None:
 
 
 def group_of(scope: str, tags: Mapping[str, str], group_tag: str) -> str:
-    """Return the group of an instance with these tags; empty if it has none."""
+    """Work out from an instance's tags which group it belongs to, and return the group's identifier.
+
+    An Auto Scaling group takes precedence. Other instances are grouped by the value of the tag ``group_tag``. Return an
+    empty string if neither applies.
+    """
     if tags.get(MEMBER):
         return str(Group(scope, ASG, tags[MEMBER]))
     return str(Group(scope, TAG, tags[group_tag])) if tags.get(group_tag) else ""
@@ -105,7 +109,7 @@ def group_of(scope: str, tags: Mapping[str, str], group_tag: str) -> str:
 BALANCER_ZONES = "balancerZones"
 """The key in ``Target.facts`` for the zones of an Auto Scaling group's load balancers.
 
-Looking up these zones takes extra API calls.
+These zones are looked up only if a selector requests them, because the lookup takes extra API calls.
 """
 
 

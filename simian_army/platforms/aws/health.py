@@ -17,11 +17,11 @@ from simian_army.platforms.aws.resources import RESOURCES
 
 
 def health_of(finder: Finder, text: str, *, floors: bool = False) -> Health:
-    """Return the health of a group.
+    """Return the health of the group that ``text`` identifies, such as ``account/region/AutoScalingGroup/NAME``.
 
-    An Auto Scaling group is healthy if its desired capacity is in service, and a group defined by a tag is healthy if
-    all of its instances are running. If ``floors`` is True, also report how many members can be lost before the group
-    falls below MinSize.
+    An Auto Scaling group is healthy if its desired capacity is in service. Instances that are grouped by a tag are
+    healthy if all of them are running. If ``floors`` is True, also report how many instances an Auto Scaling group can
+    lose without falling below its MinSize.
 
     Raises:
         PlatformError: the group cannot be read.
@@ -77,7 +77,10 @@ def _missing_processes(obj: Json) -> list[str]:
 
 
 def _min_size(group: Group, obj: Json) -> Floor:
-    """Return how many instances can be lost, in the worst case, without falling below MinSize."""
+    """Return how many instances an Auto Scaling group can lose without falling below its MinSize.
+
+    If the instances are weighted, assume the worst case: those with the highest weights are lost first.
+    """
     name, minimum = f"ASG {group.name}", obj.get("MinSize")
     if not isinstance(minimum, int):
         return Floor(name, None, f"{name}: its MinSize is unknown")

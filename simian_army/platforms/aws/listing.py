@@ -78,10 +78,10 @@ class AwsLists(Struct):
         return self._readable(region_client, facts.group, found)
 
     def levels(self, region_client: RegionClient, names: Iterable[str]) -> dict[str, tuple[Level, ...]]:
-        """Read the tags of these Auto Scaling groups, which can opt their instances in to or out of faults.
+        """Read the tags of these Auto Scaling groups, which can enable or disable faults for the groups' instances.
 
-        Each group's name maps to a tuple of one ``Level``, whose ``labels`` are the tags, or None if they cannot be
-        read.
+        The result maps each group's name to the ``Target.levels`` of its instances: a tuple with a single ``Level``.
+        ``Level.labels`` holds the group's tags, or None if they cannot be read.
         """
         wanted = sorted(set(names) - {""})
         tags: dict[str, dict[str, str]] = {}

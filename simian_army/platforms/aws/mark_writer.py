@@ -39,18 +39,18 @@ class WrittenMarks(Value):
         return mark.mac in self._macs
 
     def add(self, mark: Mark) -> None:
-        """Remember a mark just before it is written to a resource's tags."""
+        """Start tracking a fault's mark. Call this just before writing the mark to a resource's tags."""
         self._macs.add(mark.mac)
 
     def discard(self, mark: Mark) -> None:
-        """Forget a mark that was not written, or that was removed."""
+        """Stop tracking a fault's mark, because its tags were removed from the resource or were never written."""
         self._macs.discard(mark.mac)
 
     def tags_to_remove(self, present: Mapping[str, str], mark: Mark) -> dict[str, str]:
-        """Return the tags to delete in order to remove a fault mark from a resource.
+        """Return the tags to delete so that a resource is no longer marked as having this fault.
 
-        ``present`` holds the tags that AWS currently shows. If this process wrote the mark, the result also includes
-        the mark's tags that are not visible yet.
+        ``present`` holds the tags that AWS currently reports. New tags take a while to appear there, so the result also
+        includes any that this process has written for the fault but that are not visible yet.
         """
         visible = aws_marks.tags_to_remove(present, mark)
         if mark not in self or (not visible and aws_marks.mark_tags(present, mark.fleet)):
@@ -102,7 +102,7 @@ class Tagger(Value):
             ) from error
         if conflict is not None:
             raise Refused(
-                f"{self.target}: the fault's marker tags are missing or conflict with a concurrent fault "
+                f"{self.target}: the tags written to record this fault did not appear, or conflict with another fault "
                 f"(found {conflict}), so no fault was injected"
             )
 
@@ -130,10 +130,10 @@ class Tagger(Value):
         self.region_client.act("autoscaling", "DeleteTags", Tags=[self._on_group(key) for key in left])
 
     def _read_back(self, new: Mapping[str, str], mark: Mark) -> str | None:
-        """Read the tags back to verify a newly written fault mark.
+        """Read the resource's tags back to verify that the new fault was recorded in them.
 
-        Return None if the resource has this mark and no other. Otherwise, remove this mark and return a description of
-        the conflict.
+        Return None if the tags record this fault and no other. Otherwise, remove this fault's tags, and return a
+        description of what was found.
         """
         present: Mapping[str, str] = {}
         for _ in range(MAX_READS):

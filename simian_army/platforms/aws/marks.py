@@ -51,13 +51,16 @@ def check_room(tags: Mapping[str, str], new: Mapping[str, str]) -> None:
 
 
 def mark_tags(tags: Mapping[str, str], fleet: str) -> dict[str, str]:
-    """Return the numbered tags that together store this fleet's fault mark, in numerical order."""
+    """Return the tags in which this fleet has recorded an active fault.
+
+    The record (its mark) is split across numbered tags, which are returned in numerical order.
+    """
     found = [(int(match[2]), key) for key, match in _matches(tags).items() if match[1] == fleet]
     return {key: tags[key] for _, key in sorted(found)}
 
 
 def fleets(tags: Mapping[str, str]) -> frozenset[str]:
-    """Return the names of the fleets that have written a fault mark, or part of one, to these tags."""
+    """Return the names of the fleets that have recorded a fault in these tags, even if the record is incomplete."""
     return frozenset(match[1] for match in _matches(tags).values())
 
 
@@ -78,10 +81,10 @@ def read_mark(tags: Mapping[str, str], fleet: str) -> Mark | None:
 
 
 def tags_to_remove(tags: Mapping[str, str], mark: Mark) -> dict[str, str]:
-    """Return the tags to delete in order to remove a fault mark from a resource.
+    """Return the tags to delete so that a resource is no longer marked as having this fault.
 
-    The result is empty if the resource's mark belongs to another run in this fleet. An unreadable mark from this fleet
-    is removed too. The shared ``simian-army/held`` tag is kept if another fleet has also marked the resource.
+    If this fleet's tags record a different run, the result is empty. If they cannot be decoded, they are included. All
+    fleets share the ``simian-army/held`` tag, so it is left in place if another fleet has also marked the resource.
     """
     present = read_mark(tags, mark.fleet)
     if present is not None and (present.fleet, present.run, present.kind) != (mark.fleet, mark.run, mark.kind):
@@ -98,7 +101,7 @@ def describe(tags: Mapping[str, str]) -> str:
         descriptions.append(
             f"run {mark.run} ({mark.kind}) of fleet {fleet}"
             if mark
-            else f"unreadable fault marker tags from fleet {fleet}"
+            else f"a fault from fleet {fleet} whose tags cannot be decoded"
         )
     return "; ".join(descriptions) or (f"the tag {marks.LABEL}" if marks.LABEL in tags else "")
 

@@ -115,9 +115,10 @@ class Aws(Value):
         return tuple(Identity(self.name, caller.account, caller.endpoint, self.settings.embedded) for caller in callers)
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield (target, mark) for each target that has a fault mark from this fleet.
+        """Yield ``(target, mark)`` for each resource on which this fleet has recorded an active fault.
 
-        Marks are stored in tags or in a zonal shift's comment. An invalid mark is yielded as None.
+        The mark is the fault's signed record, stored in the resource's tags or in a zonal shift's comment. It is None
+        if the record is invalid.
         """
         del scopes  # only the configured accounts and regions are reachable
         failed: list[PlatformError] = []
@@ -289,9 +290,10 @@ class Aws(Value):
         return StartSchedule(region_client, arn, target.id, self.settings.scheduler_role)
 
     def _shifted(self, failed: list[PlatformError]) -> list[tuple[Target, Mark | None]]:
-        """Return the targets of this fleet's zonal shifts, with their fault marks. Errors are added to ``failed``.
+        """Find the active zonal shifts that this fleet started, and return ``(target, mark)`` for each one.
 
-        The search is skipped if no configured fault uses zonal shifts.
+        The mark is the fault's record in the shift's comment. Errors are appended to ``failed`` instead of being
+        raised. The search is skipped if no configured fault uses zonal shifts.
         """
 
         def search(region_client: RegionClient) -> list[tuple[Target, Mark | None]]:

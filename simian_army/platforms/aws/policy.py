@@ -73,9 +73,10 @@ class Reach(Value):
         return sorted({role.format(account=account) for account in self.accounts or ("*",)})
 
     def own_roles(self, role: str) -> list[str]:
-        """Fill in the ``{account}`` placeholder of a role ARN, for use in a policy in the role's own account.
+        """Expand a role ARN that contains ``{account}`` into the ARNs to list in an IAM policy.
 
-        Unless exactly one account is configured, the ARN's account field becomes ``*`` to keep the policy short.
+        Use this when the policy and the role are in the same account. If exactly one account is configured, its ID goes
+        in the ARN's account field. Otherwise, that field is ``*``, which keeps the policy short.
         """
         return self.roles(role.replace(":{account}:", f":{self._account}:"))
 

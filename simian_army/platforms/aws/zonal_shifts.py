@@ -25,9 +25,10 @@ ARC = "arc-zonal-shift"
 FAULT = "zone-shift"
 
 SHIFTS = "zonal-shift"
-"""The kind name for zonal shifts.
+"""The resource kind that represents zonal shifts.
 
-A fault that starts shifts lists this in ``other_marked_kinds``, so that crash recovery also looks for leftover shifts.
+A fault that starts zonal shifts includes this kind in its ``other_marked_kinds`` option, so that any shifts left behind
+by a crash are found.
 """
 
 _PREFIX = "simian-army"
@@ -36,7 +37,10 @@ _DEADLINE = "%Y-%m-%dT%H:%M:%S.%fZ"
 
 
 class Shift(Value):
-    """An ARC zonal shift. ``resource`` is the shifted resource's ARN, and ``zone`` the ID of the zone to avoid."""
+    """A zonal shift in Application Recovery Controller, which moves traffic away from one Availability Zone.
+
+    ``resource`` is the ARN of the resource whose traffic is moved, and ``zone`` is the ID of the zone to avoid.
+    """
 
     id: str
     resource: str
@@ -64,7 +68,10 @@ class Shift(Value):
         return Mark(fleet, run, FAULT, until, {"zone": self.zone}, mac) if prefix == _PREFIX else None
 
     def belongs_to(self, mark: Mark) -> bool:
-        """Return whether the shift's comment has the same fleet and run ID as this fault mark."""
+        """Return whether this shift belongs to the fault that ``mark`` records.
+
+        It does if the shift's comment names the same fleet and run ID.
+        """
         claimed = self.mark
         return claimed is not None and (claimed.fleet, claimed.run) == (mark.fleet, mark.run)
 
@@ -84,7 +91,9 @@ def active_shifts(region: AwsRegion) -> list[Shift]:
 
 
 def marked_by_shifts(region_client: RegionClient) -> Iterator[tuple[Target, Mark | None]]:
-    """Yield (target, fault mark) for each of this fleet's zonal shifts. The mark is None if its signature is invalid.
+    """Yield ``(target, mark)`` for each active zonal shift that this fleet started.
+
+    The mark is the fault's signed record in the shift's comment, or None if the signature is invalid.
 
     Raises:
         Forbidden, PlatformError: the list is incomplete.

@@ -33,7 +33,8 @@ SERVED: Mapping[str, tuple[str, ...]] = {
 }
 """The valid kinds in the built-in API groups, keyed by API version.
 
-Only groups without a dot in their name are listed. CRDs cannot use such groups, so any other kind in them is an error.
+Only API groups without a dot in their name, such as ``apps``, are included. CRDs cannot add kinds to these groups, so
+an unlisted kind must be a mistake.
 """
 
 VERSIONS = {kind: version for version, kinds in SERVED.items() for kind in kinds}
@@ -104,7 +105,7 @@ def find_mistakes(content: Json) -> Iterator[FieldMistake]:
 
 
 def _wrong_kind(content: Json) -> FieldMistake | None:
-    """Return an error if the object seems meant as a built-in kind, but has a wrong ``kind`` or ``apiVersion``."""
+    """Return an error if a manifest looks like a built-in object, but its ``kind`` or ``apiVersion`` is invalid."""
     version, kind = str(content.get("apiVersion") or ""), content.get("kind")
     if {"metadata", "spec"}.isdisjoint(str(key).lower() for key in content) or "." in version:
         return None  # such as Helm's Chart.yaml, or a custom resource
@@ -141,7 +142,10 @@ def _model(name: str) -> Any:
 
 @cache
 def _fields(model: Any) -> tuple[Mapping[str, str], tuple[str, ...]]:
-    """Return the field types, keyed by API name, and the names of the required fields."""
+    """Return the field types and the required fields of a Kubernetes client model, such as ``V1Container``.
+
+    Fields are named as they are in manifests, for example ``imagePullPolicy``.
+    """
     names = model.attribute_map
     required = [names[name] for name, field in model.model_fields.items() if field.is_required()]
     types = {names[name]: kind for name, kind in model.openapi_types.items()}

@@ -1,9 +1,11 @@
-"""Log in to an API server, as kubectl does with the same kubeconfig.
+"""Authenticate to an API server from a kubeconfig, in the same way as kubectl.
 
-The official client's loader takes 0.2 s to import, which is nearly as long as ``simian once`` needs to send its first
-request. It also ignores impersonation, and runs exec plugins without a timeout. It is therefore used only for passwords
-and ``auth-provider``. tests/platforms/kubernetes/test_credentials.py compares this module with that loader on
-everything that both support.
+The official Python client's kubeconfig loader is used only for passwords and ``auth-provider``. That loader ignores
+impersonation and runs exec plugins without a timeout. It also takes 0.2 s to import, which would nearly double the time
+that ``simian once`` takes to send its first request.
+
+tests/platforms/kubernetes/test_credentials.py checks that this module and the official loader agree on every feature
+that both support.
 """
 
 from __future__ import annotations
@@ -226,7 +228,10 @@ def official_access(path: str, context: Context, timeout: float) -> Access:
 
 
 def limit_time(thread: TimeLimited, what: str, work: Callable[[], T]) -> T:
-    """Call ``work`` with a timeout, for requests and subprocesses that have no timeout of their own.
+    """Run ``work`` in ``thread``, and stop waiting for it when the thread's time limit is reached.
+
+    Use this for requests and subprocesses that have no timeout of their own. ``what`` describes the work in the error
+    message.
 
     Raises:
         PlatformError: the call timed out.

@@ -1,4 +1,4 @@
-"""List, patch and evict many objects with few requests, in parallel."""
+"""Bulk operations on Kubernetes objects: list many at once, and send patches and evictions in parallel."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def evict_pods(
         return True
 
     answers = send_all(send, pods, may_send)
-    unsent = Refused("the eviction was not requested because of a timeout, an expiring lease, a halt or a blackout")
+    unsent = Refused("eviction skipped: time ran out, the leader lease is expiring, or a halt or blackout began")
     return [unsent if answer is None else answer if isinstance(answer, SimianError) else None for answer in answers]
 
 

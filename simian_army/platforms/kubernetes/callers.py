@@ -53,7 +53,11 @@ class CallerSearch(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def find(self, targets: Sequence[Target]) -> Callers:
-        """Return the workloads that refer to one of these Services, or to a Service that selects one of these pods."""
+        """Find the workloads that call these targets, which may be Services or pods.
+
+        A workload counts as a caller if it refers to a target Service by name, or to a Service that selects a target
+        pod.
+        """
         gaps: list[str] = []
         services = set(self._services(targets, gaps))
         index = self._cached("", self._read_index) if services else _Index()

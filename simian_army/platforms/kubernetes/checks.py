@@ -91,12 +91,16 @@ class Checks(Value):
         for kind in kinds:
             name = f"{kind.plural}.{kind.group}/{kind.version}"
             if kind not in missing:
-                yield Evidence(holds=True, detail=f"{name} are installed")
+                yield Evidence(holds=True, detail=f"the CRD {name} is installed")
             elif len(missing) < len(kinds):
-                yield Evidence(holds=True, detail=f"{name} are not installed, so no monkey can target them")
+                yield Evidence(
+                    holds=True, detail=f"the CRD {name} is not installed, so no monkey can target its objects"
+                )
             else:
-                fix = "install their CRD, or choose another fault"
-                yield Evidence(holds=False, detail=f"{name} are not installed, so no monkey can target them; {fix}")
+                fix = "install the CRD, or choose another fault"
+                yield Evidence(
+                    holds=False, detail=f"the CRD {name} is not installed, so no monkey can target its objects; {fix}"
+                )
 
     def _is_installed(self, kind: Kind) -> bool:
         """Return whether this kind is installed. Return True on errors, which the permission checks then report."""
@@ -115,7 +119,7 @@ class Checks(Value):
                 holds=False, detail=f"cannot determine which policy report APIs the cluster serves: {error}"
             )
         if kind:
-            return Evidence(holds=True, detail=f"{kind.plural}.{kind.group} are installed")
+            return Evidence(holds=True, detail=f"the API {kind.plural}.{kind.group} is installed")
         names = " nor ".join(f"{kind.plural}.{kind.group}" for kind in POLICY_REPORTS)
         fix = "install Kyverno, or just its CustomResourceDefinitions"
         return Evidence(holds=False, detail=f"neither {names} is installed, so there are no policy reports; {fix}")
@@ -124,9 +128,9 @@ class Checks(Value):
         """Check that the GameDay custom resource is installed."""
         name = f"{GAME_DAY.plural}.{GAME_DAY.group}"
         if self._is_installed(GAME_DAY):
-            return Evidence(holds=True, detail=f"{name} are installed")
+            return Evidence(holds=True, detail=f"the CRD {name} is installed")
         fix = f"set gameDays.enabled in the chart, or apply the output of `{simian('rbac')}`"
-        return Evidence(holds=False, detail=f"{name} are not installed, so no GameDay can be created; {fix}")
+        return Evidence(holds=False, detail=f"the CRD {name} is not installed, so no GameDay can be created; {fix}")
 
     def permissions(self, wants: PermissionNeeds) -> Iterator[Evidence]:
         """Check each permission that the agent needs, in each namespace.
@@ -161,7 +165,10 @@ class Checks(Value):
             yield from pool.map(lambda each: self._check(each, rules.get(each.scope, ()), optional), needed)
 
     def missing(self, scope: str, needed: Sequence[Permission], everywhere: Sequence[Permission]) -> list[str]:
-        """Return the permissions that are missing in a namespace. Those in ``everywhere`` are checked cluster-wide."""
+        """Return the ``needed`` permissions that the agent lacks in the namespace ``scope``, such as ``list pods``.
+
+        A permission that is also listed in ``everywhere`` must be granted cluster-wide.
+        """
         rules, missing = self._rules(scope), list[str]()
         for verb, group, resource, sub in needed:
             where = "" if (verb, group, resource, sub) in everywhere else scope

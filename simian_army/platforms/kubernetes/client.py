@@ -28,9 +28,9 @@ TRIES = 3
 """The maximum number of attempts for a read request."""
 
 QUICK = 2.0
-"""How long a single-object read may wait for an overloaded server, in seconds.
+"""How long to keep retrying a read of a single object while the API server is overloaded, in seconds.
 
-The limit can be short, because a revert that fails is retried anyway.
+Giving up early is safe even while reverting a fault, because a failed revert is itself retried.
 """
 
 _CHUNK = 1 << 16
@@ -209,7 +209,7 @@ class KubernetesClient:
     def _no_answer(self, call: Call, error: Exception) -> PlatformError:
         if isinstance(error, NotSentError):
             hint = "is the cluster up, and is this the right context?"
-            return PlatformError(f"{self.host}: {call}: cannot be reached ({error}); {hint}")
+            return PlatformError(f"{self.host}: {call}: the API server cannot be reached ({error}); {hint}")
         if call.method == "GET":
             return PlatformError(f"{self.host}: {call}: no response within {self.timeout:g} s ({error})")
         return Unknown.after(f"{self.host}: {call}: sent, but no response was received ({error})")

@@ -167,10 +167,11 @@ class Message(Value):
 
 
 class Connections:
-    """Connections to one server, directly or through a proxy.
+    """A pool of HTTP connections to one API server, either direct or through a proxy.
 
-    They use http.client because exec opens a WebSocket on the raw socket, which must go through the same proxy and TLS
-    settings, and urllib3 does not hand out its sockets. Start-up time is a minor reason: urllib3 would add 0.02 s.
+    The pool uses http.client because urllib3 does not expose its sockets. Running a command in a container needs a raw
+    socket for its WebSocket, with the same proxy and TLS settings as other requests. Avoiding urllib3 also saves 0.02 s
+    at start-up.
     """
 
     def __init__(self, url: str, tls: ssl.SSLContext | None = None, server_name: str = "", proxy: str = "") -> None:

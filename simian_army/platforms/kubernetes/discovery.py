@@ -29,7 +29,9 @@ class Catalog(Struct):
         self._known = {(kind.group, kind.name): kind for kind in KINDS.values() if not kind.optional}
 
     def find(self, api_version: str, name: str) -> Kind | None:
-        """Look up a kind in an API version that the server supports. Return None if the kind is not installed.
+        """Look up the kind ``name`` through the discovery API, or return None if it is not installed.
+
+        The result uses an API version that the server supports, which may differ from ``api_version``.
 
         Raises:
             Forbidden, PlatformError: the discovery API cannot be read.

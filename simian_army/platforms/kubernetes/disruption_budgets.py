@@ -201,7 +201,7 @@ def _budgets(found: Sequence[Json], workload: LimitedWorkload, ready: int | None
     if len(selecting) < 2:
         return [_budget(name, budget, workload, ready) for name, budget in selecting]
     names = " and ".join(name for name, _ in selecting)
-    reason = "the eviction API refuses to evict a pod with more than one PodDisruptionBudget"
+    reason = "the eviction API refuses to evict a pod covered by more than one PodDisruptionBudget"
     fix = Fix("other", f"change the selectors so that only one of {names} matches the pod")
     return [Floor(names, 0, f"{names} select the same pod, and {reason}", fix)]
 
@@ -214,7 +214,10 @@ def _selects(budget: Json, workload: LimitedWorkload) -> bool:
 
 
 def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | None) -> Floor:
-    """Return how many disruptions a PodDisruptionBudget allows, applying the eviction API's rules in the same order."""
+    """Return how many disruptions a PodDisruptionBudget allows.
+
+    This makes the same checks as the Kubernetes eviction API, in the same order.
+    """
     try:
         compile_selector(at(budget, "spec.selector"))
     except ValueError as error:
@@ -253,7 +256,7 @@ def _fix_for(budget: Json, pods: object, workload: LimitedWorkload) -> Fix | Non
     name, change = str(at(budget, "metadata.name")), {"spec": {"minAvailable": None, "maxUnavailable": 1}}
     text = f"set maxUnavailable: 1 in PodDisruptionBudget {workload.scope}/{name} (it currently blocks every eviction)"
     if pods == 1:
-        return Fix("other", f"{text}, provided that the workload's only pod can be replaced at any time")
+        return Fix("other", f"{text}, but only if it is safe to evict the workload's single pod at any time")
     template = "patch poddisruptionbudget {} --namespace {} --type merge --patch {}"
     return Fix("command", text, value=kubectl(template, name, workload.scope, json.dumps(change)))
 

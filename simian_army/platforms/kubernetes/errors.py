@@ -57,7 +57,10 @@ def error_for_status(host: str, call: Call, code: int, body: bytes) -> SimianErr
 
 
 class _ErrorStatus:
-    """The Status object in an error response, or whatever the body contains instead."""
+    """The Kubernetes Status object parsed from an error response.
+
+    If the body is not a JSON object, as with a proxy's error page, the start of the body is used as the message.
+    """
 
     def __init__(self, body: bytes) -> None:
         try:

@@ -55,7 +55,9 @@ def _connect(client: KubernetesClient, call: Call) -> WebSocket:
     except websocket.WebSocketBadStatusException as error:
         raise error_for_status(session.host, call, error.status_code, error.resp_body or b"") from error
     except NotSentError as error:
-        raise PlatformError(f"{session.host}: {call}: cannot be reached ({error}); is the cluster up?") from error
+        raise PlatformError(
+            f"{session.host}: {call}: the API server cannot be reached ({error}); is the cluster up?"
+        ) from error
     except (websocket.WebSocketException, OSError) as error:
         raise Unknown(f"{session.host}: {call}: {error}; the command may have run") from error
 

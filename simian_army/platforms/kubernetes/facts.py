@@ -79,7 +79,7 @@ def pod_labels(kind: str, obj: Json) -> Mapping[str, str] | None:
 
 
 def images_of(kind: str, obj: Json) -> dict[str, str]:
-    """Return the image of each container of a pod, or of the pods that a workload creates.
+    """Return the container images of a pod or of a workload's pod template, keyed by container name.
 
     A pod's image includes its digest if the node reports one, because a tag may later point to another image.
     """

@@ -34,24 +34,32 @@ ON_NODE = "spec.nodeName"
 RUNNING = ("status.phase", "Running")
 
 MANY = 100
-"""The threshold for switching strategy when searching for the pods on certain nodes.
+"""The request count at which it is no longer worth listing pods node by node.
 
-Normally, pod metadata is listed node by node. If that would take this many requests or more, complete pods are listed
-instead, and filtered by node locally.
+To find the pods on certain nodes, we normally list pod metadata for each node. If that would take this many requests or
+more, we list full Pod objects instead, and filter them by node locally.
 """
 
 Stands = tuple[tuple[str, tuple[str, ...]], ...]
-"""Placement constraints: pairs of ``node``, ``zone`` or ``region`` and the name patterns that must match."""
+"""Constraints on where a target runs, such as ``(("zone", ("eu-west-1a", "us-*")),)``.
+
+Each constraint pairs ``node``, ``zone`` or ``region`` with patterns for the allowed names.
+"""
 
 
 def matches_place(places: Stands, node: Meta) -> bool:
-    """Return whether a node meets all placement constraints. A node without a zone label matches no zone."""
+    """Return whether a node's name, zone and region satisfy all the constraints in ``places``.
+
+    A node without a zone label fails any zone constraint.
+    """
     values = {"node": node.name, **{kind: (node.labels or {}).get(label, "") for kind, label in LABELS.items()}}
     return all(values.get(kind) and values[kind] in Scopes((patterns,)) for kind, patterns in places)
 
 
 def find_node_names(lists: ObjectLists, places: Stands) -> tuple[str, ...]:
-    """Return the sorted names of the nodes that meet the placement constraints, listing nodes only if necessary.
+    """Return the sorted names of the nodes that match the node, zone and region patterns in ``places``.
+
+    If ``places`` contains only literal node names, they are returned without querying the cluster.
 
     Raises:
         Forbidden, PlatformError: the nodes could not be listed.
@@ -64,7 +72,10 @@ def find_node_names(lists: ObjectLists, places: Stands) -> tuple[str, ...]:
 
 
 def split_by_node(selector: Selector, nodes: Sequence[str]) -> list[Selector]:
-    """Return one selector for the running pods of each node, because field selectors cannot match a set of values."""
+    """Split a pod selector into one selector per node, each matching the running pods on that node.
+
+    This is needed because a Kubernetes field selector can match only one node name.
+    """
     fields = tuple(field for field in selector.fields if field[0] != ON_NODE)
     phase = () if any(name == RUNNING[0] for name, _ in fields) else (RUNNING,)
     return [replace(selector, fields=(*fields, *phase, (ON_NODE, node))) for node in nodes]
@@ -153,7 +164,12 @@ class Finder(Value):
         ]
 
     def _selectors_to_list(self, kind: Kind, selector: Selector, places: int) -> tuple[list[Selector], frozenset[str]]:
-        """Return the selectors to send to the API server, and any node names by which to filter the results locally."""
+        """Plan the list requests for a selector, and return ``(selectors, node_names)``.
+
+        A search for pods on certain nodes normally becomes one selector per node. If ``selector.placement`` matches too
+        many nodes for that, the selector is returned unchanged, and the caller must filter the pods by ``node_names``.
+        In all other cases, ``node_names`` is empty.
+        """
         if kind.name == "Pod" and any(name == ON_NODE for name, _ in selector.fields):
             return _split_by_named_node(selector), frozenset()
         if not selector.placement or kind.name == "Node":
@@ -180,7 +196,10 @@ def _family(owners: Owners, entry: ReadObject) -> Family:
 
 
 def _split_by_named_node(selector: Selector) -> list[Selector]:
-    """Return one selector per named node, because a field selector cannot match a set of values."""
+    """Split a selector that names several nodes into one selector per node.
+
+    This is needed because a Kubernetes field selector can match only one node name.
+    """
     rest = tuple(field for field in selector.fields if field[0] != ON_NODE)
     nodes = dict.fromkeys(field for field in selector.fields if field[0] == ON_NODE)
     return [replace(selector, fields=(*rest, node)) for node in nodes]
@@ -267,7 +286,8 @@ OURS = "simian-army/"
 def read_namespaces(lists: ObjectLists, names: Collection[str]) -> Mapping[str, Json]:
     """Return the UID and the ``simian-army/*`` annotations of each of these namespaces.
 
-    Unreadable namespaces are omitted instead of raising an error, because the result is used only for suggestions.
+    A namespace that cannot be read is silently omitted, because the result is used only to make suggestions to the
+    user.
     """
     try:
         return _read(lists, names)

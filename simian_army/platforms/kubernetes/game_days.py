@@ -58,19 +58,19 @@ class Listing(Value):
 
 
 class GameDayObjects(Value):
-    """Access to the GameDay custom resources in the namespaces whose names match the patterns in ``namespaces``.
+    """Reads GameDay custom resources and updates their status.
 
-    A GameDay that is being deleted is ignored.
+    Only namespaces that match the patterns in ``namespaces`` are searched. GameDays that are being deleted are ignored.
     """
 
     client: KubernetesClient
     namespaces: tuple[str, ...]
 
     def list(self, most: int) -> Listing:
-        """List the GameDays, returning up to ``most`` per namespace.
+        """List the GameDay objects, normally returning no more than ``most`` per namespace.
 
-        Once a namespace reaches that limit, only GameDays whose status is missing or out of date are added, up to twice
-        the limit.
+        New or edited GameDays, whose status is missing or out of date, may exceed that limit, up to a total of ``2 *
+        most`` per namespace.
         """
         scopes, counts, kept = Scopes((self.namespaces,)), Counter[str](), Counter[str]()
         seen, errors = set[str](), list[str]()
@@ -91,7 +91,7 @@ class GameDayObjects(Value):
             try:
                 ObjectLists(self.client, PAGE_SIZE).collect(Call("list", GAME_DAY, scope), keep)
             except Gone:
-                errors.append(f"{GAME_DAY.plural}.{GAME_DAY.group} are not installed")
+                errors.append(f"the CRD {GAME_DAY.plural}.{GAME_DAY.group} is not installed")
             except PlatformError as error:
                 errors.append(str(error))
 

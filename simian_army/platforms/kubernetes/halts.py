@@ -1,4 +1,4 @@
-"""Read, set and remove the annotations that halt a fleet."""
+"""Read, set and remove the halt annotation, which acts as an emergency stop for a fleet's faults."""
 
 from __future__ import annotations
 
@@ -46,8 +46,8 @@ _lists = msgspec.json.Decoder(_List)
 class HaltAnnotations(Value):
     """Reads and writes the annotations that halt the fleet. Reads are not retried, because callers poll.
 
-    Who set a halt, and when, is taken from ``managedFields``, so the author is a name such as ``kubectl-annotate``. If
-    ``confined`` is set, only those namespaces are read, with one request each.
+    A halt's author and time come from the object's ``managedFields``, so the author is a client name such as
+    ``kubectl-annotate``, not a user name. If ``confined`` lists namespaces, only those are read, with one request each.
 
     Raises (every method): Forbidden, PlatformError.
     """
@@ -72,7 +72,7 @@ class HaltAnnotations(Value):
         self.client.close()
 
     def on_configmap(self, namespace: str, name: str) -> Halt | None:
-        """Return the halt in a ConfigMap's annotation; None if the annotation or ConfigMap does not exist."""
+        """Read a ConfigMap's halt annotation. Return None if the annotation or the ConfigMap does not exist."""
         return self._read_halt(Call("get", CONFIGMAP, namespace, name, partial=True))
 
     def on_namespaces(self, names: Collection[str] | None) -> Mapping[str, Halt]:
@@ -89,7 +89,7 @@ class HaltAnnotations(Value):
         return found if names is None else {name: halt for name, halt in found.items() if name in names}
 
     def cluster_uid(self) -> str:
-        """Return the uid of the namespace kube-system, which identifies the cluster; empty if there is none."""
+        """Return the kube-system namespace's UID, which identifies the cluster; empty if that namespace is missing."""
         metadata = read_metadata(self.client, Call("get", NAMESPACE, name="kube-system", partial=True))
         return metadata.uid if metadata else ""
 

@@ -52,7 +52,7 @@ def _statefulset(workload: Json) -> str:
         return ""
     new, wanted = _number(workload, "status.updatedReplicas"), _number(workload, "spec.replicas")
     if at(workload, "spec.updateStrategy.type") == "OnDelete":
-        return f"a deleted pod would be recreated at revision {after} (OnDelete, {new} of {wanted} pods are updated)"
+        return f"a deleted pod would be recreated at revision {after} (OnDelete strategy; {new} of {wanted} updated)"
     partition = _number(workload, "spec.updateStrategy.rollingUpdate.partition")
     if partition and new >= wanted - partition:
         return ""  # the rollout ends at the partition: a killed pod comes back with the old revision
@@ -98,8 +98,8 @@ class Group(Value):
 class CustomHealth(Value):
     """The health of a custom resource that runs pods, such as an Argo Rollout.
 
-    ``counted_by`` identifies the object that defines the replica count: either the resource itself, or a workload that
-    it owns. Autoscalers are matched against that object.
+    ``counted_by`` is the object that sets the replica count: either the custom resource itself, or a workload that it
+    owns. An autoscaler is taken into account only if it scales that object.
     """
 
     health: Health
@@ -107,7 +107,11 @@ class CustomHealth(Value):
     workload: Json = NOTHING
 
     def with_floors(self, limits: Sequence[Limit], target: Target) -> Health:
-        """Return a copy of ``health`` that includes how many pods each PDB and autoscaler lets the workload lose."""
+        """Return the workload's health with ``floors`` filled in.
+
+        Each floor states how many pods the workload can lose without violating a PodDisruptionBudget or an autoscaler's
+        minimum.
+        """
         return add_floors(self.health, limits, self.counted_by, target, self.workload)
 
 
@@ -138,7 +142,10 @@ def is_custom(group: Group) -> bool:
 
 
 def read_health(finder: Finder, target: Target, kinds: Sequence[str] = ()) -> Health:
-    """Return the health of the target's workload. ``kinds`` selects the disruption limits to read: ``pdb``, ``hpa``.
+    """Return the health of the workload that the target belongs to.
+
+    ``kinds`` selects which limits on losing pods to include: ``pdb`` for PodDisruptionBudgets, and ``hpa`` for
+    autoscaler minimums.
 
     Raises:
         PlatformError: the workload or its pods could not be read.
@@ -159,7 +166,11 @@ def read_health(finder: Finder, target: Target, kinds: Sequence[str] = ()) -> He
 
 
 def add_floors(health: Health, limits: Sequence[Limit], group: Group, target: Target, workload: Json) -> Health:
-    """Return a copy of ``health`` that includes how many pods each PDB and autoscaler lets the workload lose."""
+    """Return a copy of ``health`` with ``floors`` filled in.
+
+    Each floor states how many pods the workload can lose without violating a PodDisruptionBudget or an autoscaler's
+    minimum.
+    """
     labels = target.labels if target.kind == "pod" else pod_labels(target.kind, workload) or {}
     is_up = target.facts.get("ready") is not False
     limited = LimitedWorkload(target.scope, group.kind, group.name, labels, is_up, health.wanted)
@@ -168,7 +179,7 @@ def add_floors(health: Health, limits: Sequence[Limit], group: Group, target: Ta
 
 
 def _workload(finder: Finder, group: Group) -> Json:
-    """Return the workload; empty if it was deleted or has no replica count."""
+    """Fetch the workload object. Return an empty mapping if it was deleted, or if its kind has no desired pod count."""
     return _read(finder, group) if group.kind in WANTED else NOTHING
 
 
@@ -263,8 +274,9 @@ def _ready_pods(finder: Finder, group: Group, uid: str, query: str) -> frozenset
 def custom_workloads_health(finder: Finder, namespace: str, groups: Collection[Group]) -> dict[Group, CustomHealth]:
     """Return the health of custom resources, such as Argo Rollouts and Flagger Canaries.
 
-    The desired pod count comes from the resource's scale subresource, or else from the one workload that it owns. Pods
-    are matched by their owners, because other pods may match the same selector.
+    The desired pod count comes from the resource's scale subresource. Failing that, if the resource owns a single
+    workload, that workload's count is used. The resource's pods are found through their owner references, because a
+    label selector could also match unrelated pods.
     """
     pods = finder.lists.all(Call("list", POD, namespace))
     owners = finder.owners()

@@ -188,9 +188,9 @@ WEBHOOKS = {
     API_SERVICE: "API service",
     CRD: "conversion of",
 }
-"""The kinds of object that configure the API server to call a Service.
+"""Maps each kind that makes the API server call a Service to its description in messages.
 
-Each maps to the words that precede the object's name in messages, as in "validating webhook NAME".
+The description is followed by the object's name, as in "validating webhook NAME".
 """
 
 

@@ -36,9 +36,10 @@ AT_ONCE = 3
 """The maximum number of concurrent requests in one search."""
 
 METADATA_PAGE_SIZE = 2000
-"""The default number of objects per page of metadata. Such a page is no larger than a page of complete objects.
+"""The default page size for list requests that fetch only metadata.
 
-Small pages are slower, because the API server sorts all objects for each page.
+Metadata is small, so this many entries take no more space than a normal page of full objects. Smaller pages would be
+slower, because the API server sorts all objects again for each page.
 """
 
 PAGES_AHEAD = 2
@@ -134,12 +135,13 @@ class ObjectLists:
     def collect(
         self, call: Call, keep: Callable[[Entry], T | None], whole: msgspec.json.Decoder[Any] = WHOLE
     ) -> list[T]:
-        """Return the result of ``keep`` for each object, omitting None results.
+        """List objects, call ``keep`` on each one, and return the results that are not None.
 
-        Only one page of complete objects is in memory at a time. If an optional kind is not installed, the result is
-        empty.
+        Only one page of full objects is in memory at a time. For an optional custom resource whose CRD is not
+        installed, the result is empty.
 
-        ``whole`` decodes complete objects. A TypedDict decoder is much faster, because it skips undeclared fields.
+        ``whole`` is the JSON decoder for full objects. A TypedDict decoder is much faster than the default, because it
+        skips undeclared fields.
 
         Raises:
             Forbidden, PlatformError: the list could not be read completely.

@@ -42,7 +42,7 @@ class ManifestClient(KubernetesClient):
 
     @classmethod
     def of(cls, objects: Sequence[Json]) -> ManifestClient:
-        """Return a client for a cluster to which these objects were applied."""
+        """Create an offline client that responds as if these objects had been applied to a cluster."""
         stored = _scaled([_made_by_keda(obj) if _is_keda(obj) else fill_defaults(obj) for obj in objects])
         return cls([*_with_budget_status(stored), *_missing_namespaces(stored)])
 

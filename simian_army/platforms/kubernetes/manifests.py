@@ -26,7 +26,7 @@ _NAMESPACED = {
 
 
 class Manifest(Protocol):
-    """An object from a file, and the line where it begins."""
+    """A Kubernetes object read from a manifest file, with the file name and the line on which the object starts."""
 
     @property
     def file(self) -> str: ...
@@ -45,9 +45,9 @@ def find_in_manifests(manifests: Sequence[Manifest], selectors: Sequence[Selecto
 
     A target's id is its index in ``manifests``, and ``Target.facts`` includes its file and line.
 
-    The manifests may describe several clusters (see ``split_into_clusters``), and a shared object is returned once for
-    each. If a cluster's manifests contain no Services, a target's Services are reported as unknown, because they may be
-    defined in other files.
+    The manifests may describe several clusters (see ``split_into_clusters``). An object that belongs to more than one
+    is returned once per cluster. If a cluster's manifests contain no Services at all, they may be defined elsewhere, so
+    each target's Services are reported as unknown.
     """
     stored = [_with_metadata(number, manifest.content) for number, manifest in enumerate(manifests)]
     places = [(manifest.file, _identity(obj)) for manifest, obj in zip(manifests, stored, strict=True)]
@@ -116,7 +116,10 @@ def split_into_clusters(objects: Sequence[tuple[str, Hashable]]) -> list[list[in
 
 
 def _clusters(objects: Sequence[Placed], depth: int) -> list[list[Placed]]:
-    """Group the objects under one folder by cluster. ``depth`` is the number of parts in the folder's path."""
+    """Split the manifest objects in a folder into one list for each cluster that they appear to describe.
+
+    Subfolders are handled recursively. ``depth`` is the number of components in the folder's path.
+    """
     children: defaultdict[str, list[Placed]] = defaultdict(list)
     for each in objects:
         children[each.place[depth]].append(each)

@@ -39,10 +39,11 @@ def add_mark(obj: Json, mark: Mark) -> list[Json]:
 
 
 def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda _: True) -> list[Json]:
-    """Return the JSON Patch operations that remove a run's fault mark; empty if the object has no such mark.
+    """Return the JSON Patch operations that remove a fault's mark (its label and annotations) from an object.
 
-    A damaged mark is removed too. Another fleet's mark is always left in place. So is another run's mark, provided that
-    its signature is valid for this object, which the ``genuine`` callback checks.
+    The list is empty if the object is unmarked, or if it was marked by another fleet or another run. However, a mark
+    that cannot be parsed is always removed. So is a mark from another run in this fleet, if the ``genuine`` callback
+    finds that its signature is not valid for this object.
     """
     text = marks.mark_text(obj)
     present = marks.from_text(text) if text is not None else None
@@ -59,8 +60,8 @@ def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda 
 def is_created_by_us(key: bytes, fleet: str, meta: Meta) -> bool:
     """Return whether one of this fleet's faults created the pod.
 
-    The proof is a signed fault mark in the pod's annotations. The mark either names the pod itself, or was copied from
-    the pod's controller.
+    Such a pod has an annotation that holds the fault's signed record (its mark). The record either names the pod
+    itself, or was inherited from the pod's controller.
     """
     if meta.annotations is None:
         return False
@@ -75,12 +76,12 @@ def is_created_by_us(key: bytes, fleet: str, meta: Meta) -> bool:
 
 
 def object_place(kind: str, scope: str, name: str) -> str:
-    """Return ``kind/scope/name``, which a fault's undo data uses to identify an object that the fault created."""
+    """Return the identifier ``kind/scope/name``. Faults use it to record the objects that they create, for cleanup."""
     return f"{kind}/{scope}/{name}"
 
 
 def place_of(obj: Json) -> str:
-    """Return ``kind/namespace/name`` from an object's JSON. This identifies the object in a fault's undo data."""
+    """Return an object's ``kind/namespace/name``, which identifies it in the data that is saved to revert a fault."""
     metadata = obj["metadata"]
     return object_place(
         str(obj.get("kind", "")).lower(), str(metadata.get("namespace", "")), str(metadata.get("name", ""))
@@ -88,9 +89,10 @@ def place_of(obj: Json) -> str:
 
 
 def marked_lists(namespaces: tuple[str, ...], extra: Collection[str], kinds: Sequence[Kind] = ()) -> list[Call]:
-    """Return the list requests that find fault marks on nodes, pods, and objects of ``kinds``.
+    """Build the list requests that find objects labelled as having an active fault.
 
-    They cover the configured namespaces and those in ``extra``.
+    The requests cover nodes, pods and any other ``kinds``, in the configured ``namespaces`` and in the ``extra``
+    namespaces.
     """
     exact = Scopes((namespaces,)).exact()
     scopes = ("",) if exact is None else sorted({*exact, *extra})

@@ -66,7 +66,7 @@ def _limited(ref: OwnerRef) -> OwnerRef:
 
 
 class Entry(Struct, gc=False):
-    """An object in a list; ``whole`` is the complete object if it was requested."""
+    """One item in a Kubernetes list response. ``whole`` is the full object, or None if only metadata was requested."""
 
     metadata: Meta
     whole: dict[str, Any] | None = None
@@ -93,7 +93,10 @@ class Page(Struct, gc=False):
 
 
 class SharedLabels:
-    """Interns labels and owners, which are identical across the thousands of pods of a workload."""
+    """Saves memory by letting objects share one copy of identical labels and owner references.
+
+    A workload can have thousands of pods, all with the same labels and owner.
+    """
 
     def __init__(self) -> None:
         self._labels: dict[tuple[tuple[str, str], ...], dict[str, str]] = {}
@@ -101,7 +104,7 @@ class SharedLabels:
         self._scopes: dict[str, str] = {}
 
     def share(self, entry: Entry) -> None:
-        """Replace an entry's labels and owners with their interned copies."""
+        """Replace the entry's labels and owner references with equal copies shared by other entries, to save memory."""
         meta = entry.metadata
         if meta.labels:
             meta.labels = self._labels.setdefault(tuple(meta.labels.items()), meta.labels)
@@ -111,17 +114,18 @@ class SharedLabels:
 
 
 _REFUSALS = (("opt_out", annotation_key(OPT_OUT)), ("spare_on", annotation_key(SPARE_ON)))
-"""The annotations that exempt an object from faults. They are always parsed, and copied into the parsed labels.
+"""The annotations that exclude an object from faults, as ``(attribute name, label key)`` pairs.
 
-Each pair holds the attribute that the annotation is parsed into, and the label key that it is copied to.
+The parser always reads each of these annotations into the named attribute. It then copies the value into the object's
+parsed labels under the label key, so that the annotation can be checked like a label.
 """
 
 
 class MetadataParser:
     """Parses object metadata, skipping most annotations because they can be as large as the object itself.
 
-    Only Simian Army's own annotations and those listed in ``annotations`` are parsed. The listed annotations, and those
-    that opt an object out of faults, are also copied into the parsed labels.
+    Only Simian Army's own annotations and those listed in ``annotations`` are parsed. The listed annotations and the
+    opt-out annotations are also copied into the parsed labels, so that they can be checked like labels.
     """
 
     def __init__(self, annotations: tuple[str, ...] = ()) -> None:
@@ -139,7 +143,10 @@ class MetadataParser:
         self.one: msgspec.json.Decoder[Entry] = msgspec.json.Decoder(entry)
 
     def with_annotations(self, entry: Entry) -> Entry:
-        """Return the entry with the configured annotations and the opt-out annotations merged into its labels."""
+        """Copy certain annotations into the entry's labels, so that they can be checked like labels; return the entry.
+
+        These are the annotations that the parser was configured with, and those that opt an object out of faults.
+        """
         if entry.metadata.labels:
             entry.metadata.labels = limited_texts(entry.metadata.labels)
         annotations = entry.metadata.annotations

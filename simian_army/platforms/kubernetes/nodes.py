@@ -108,7 +108,7 @@ class Node(Value):
 
     @classmethod
     def of(cls, entry: Entry) -> Node:
-        """Extract the relevant fields from a complete node."""
+        """Build a ``Node`` from a full Kubernetes Node object, keeping only the fields that affect scheduling."""
         spec = at(entry.whole or {}, "spec") or {}
         taints = [taint for taint in spec.get("taints") or () if taint.get("effect") != "PreferNoSchedule"]
         return cls(entry.metadata.name, entry.metadata.labels or {}, taints, bool(spec.get("unschedulable")))
@@ -148,7 +148,10 @@ class NodeNeeds(Value):
         )
 
     def allow(self, node: Node, zones: Collection[str]) -> bool:
-        """Return whether a node can run the workload's pods; False if unsure. ``zones`` are the pods' current zones."""
+        """Return whether the workload's pods could be scheduled on this node. If in doubt, return False.
+
+        ``zones`` lists the zones in which the pods run now. Pods that have their own volumes cannot leave those zones.
+        """
         if node.unschedulable or self.shares_volumes or (self.has_volumes and node.zone not in (*zones, "")):
             return False
         tolerated = all(tolerates(self.tolerations, taint) for taint in node.taints)
@@ -174,11 +177,14 @@ class Nodes(Struct):
 
     @classmethod
     def of(cls, every: Sequence[Node]) -> Nodes:
-        """Create a ``Nodes`` from a list of all nodes, indexing their zones by node name."""
+        """Build the collection from all of a cluster's nodes, and record which zone each node is in."""
         return cls(every, {node.name: node.zone for node in every})
 
     def open_to(self, needs: NodeNeeds, zones: Collection[str]) -> tuple[frozenset[str], frozenset[str]]:
-        """Return the names and zones of the nodes that meet these requirements; see ``NodeNeeds.allow``."""
+        """Return the names and the zones of the nodes that can run pods with the scheduling requirements ``needs``.
+
+        ``zones`` lists the zones in which those pods run now (see ``NodeNeeds.allow``).
+        """
         key = repr((needs, sorted(zones) if needs.has_volumes else ()))
         if key not in self._open:
             names = frozenset(node.name for node in self.every if needs.allow(node, zones))
@@ -187,7 +193,7 @@ class Nodes(Struct):
 
 
 def mounts_claims(workload: Json) -> bool:
-    """Return whether all pods of a workload mount the same PersistentVolumeClaims."""
+    """Return whether a workload's pod template names a PersistentVolumeClaim, which all of its pods then share."""
     return any(volume.get("persistentVolumeClaim") for volume in at(workload, "spec.template.spec.volumes") or ())
 
 

@@ -1,4 +1,4 @@
-"""Write Events, which `kubectl describe` shows below an object and `kubectl get events` lists."""
+"""Write Kubernetes Events, which users can see with `kubectl describe` and `kubectl get events`."""
 
 from __future__ import annotations
 
@@ -37,7 +37,10 @@ def write_event(client: KubernetesClient, namespaces: tuple[str, ...], event: Ob
 
 
 def _completed(about: ObjectReference) -> ObjectReference:
-    """Fill in the API version and kind of a reference that has only a target kind, such as ``pod``."""
+    """Complete an object reference that has no API version, so that it can be used in an Event.
+
+    For example, Simian Army's kind name ``pod`` becomes the kind ``Pod`` with the API version ``v1``.
+    """
     if about.api_version:
         return about
     kind = find_kind(about.kind)

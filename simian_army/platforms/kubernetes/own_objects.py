@@ -23,7 +23,9 @@ from simian_army.platforms.kubernetes.settings import ClusterSettings
 
 
 class OwnLease(Value):
-    """Reads and writes Leases over dedicated connections, so that long lists never delay a renewal.
+    """Reads and writes the Lease that agents use for leader election.
+
+    It has its own connections, so that slow list requests never delay a renewal.
 
     Raises (every method): Forbidden, PlatformError; writes may also raise Refused, Conflict and Unknown.
     """

@@ -44,9 +44,12 @@ class Family(Value):
 
 
 class Owners(Struct):
-    """A cache of owners and namespaces. Create a new one for each search, so that labels are never stale.
+    """Looks up and caches the owners of Kubernetes objects, such as a pod's ReplicaSet and Deployment.
 
-    ``wide`` allows cluster-wide lists. Leave it false if the agent might have only namespaced permissions.
+    The objects' namespaces are cached too. Create a new instance for each target search, so that the cached labels are
+    never stale.
+
+    ``wide`` allows cluster-wide list requests. Leave it false if the agent might have only namespaced permissions.
     """
 
     bulk: MetadataLists
@@ -57,7 +60,10 @@ class Owners(Struct):
     _families: dict[tuple[str, str], Family] = field(default_factory=dict)
 
     def learn(self, metas: Iterable[Meta]) -> None:
-        """Read the owners and namespaces of these objects. Those that cannot be read are remembered as unreadable."""
+        """Fetch and cache the namespace and the chain of owners of each object, for ``family`` to use later.
+
+        An owner or namespace that cannot be read is cached as unreadable.
+        """
         owned = [(meta.namespace, meta.controller()) for meta in metas]
         self._learn_namespaces({scope for scope, _ in owned if scope})
         missing = {(scope, ref.uid): ref for scope, ref in owned if ref}
@@ -78,9 +84,9 @@ class Owners(Struct):
     def prefer_one_list(self, namespaces: int, *, whole: bool = False) -> bool:
         """Return whether to use one cluster-wide list instead of a separate list for each namespace.
 
-        ``namespaces`` is the number of namespaces to list. One list is used if that number is large, or if the
-        cluster's namespaces are unknown. Listing complete objects (``whole``) favours separate lists, because one
-        response can be parsed while the server is still sending the others.
+        ``namespaces`` is the number of namespaces to cover. A cluster-wide list is chosen if there are many, or if we
+        do not know which namespaces the cluster has. The threshold can be higher when listing full objects (``whole``),
+        because with separate lists, one response can be parsed while the others are still arriving.
         """
         most = self.wide and not whole and namespaces * 2 >= len(self._namespaces)
         return most or namespaces > self.bulk.lists.separate or not self._namespaces
@@ -159,10 +165,10 @@ def template_labels(kind: str, obj: Json) -> Mapping[str, str]:
 
 
 def with_template(family: Family, name: str, labels: Mapping[str, str]) -> Family:
-    """Return a copy of ``family`` with the workload's pod template inserted at the start of its ``levels``.
+    """Add a workload's pod template to the places that are checked for opt-in and opt-out labels.
 
-    This lets the template's ``labels`` opt the workload in to or out of faults. If there are no labels, ``family`` is
-    returned unchanged.
+    Return a copy of ``family`` with the template as the first entry in ``levels``. If the template has no ``labels``,
+    return ``family`` unchanged.
     """
     if not labels:
         return family
@@ -170,9 +176,10 @@ def with_template(family: Family, name: str, labels: Mapping[str, str]) -> Famil
 
 
 def _own_labels(owner: Owner) -> Mapping[str, str] | None:
-    """Return an owner's labels, without the annotations that a ReplicaSet copied from its Deployment.
+    """Return an owner's parsed labels, which also include some of its annotations.
 
-    A ReplicaSet keeps those copies even after the originals are removed from the Deployment.
+    For a ReplicaSet that belongs to a Deployment, the annotations are left out. They are copies of the Deployment's,
+    and they remain on the ReplicaSet even after they are removed from the Deployment.
     """
     is_copy = owner.ref.kind == "ReplicaSet" and owner.above is not None and owner.above.kind == "Deployment"
     if not is_copy or not owner.labels or not any(key.startswith(annotation_key("")) for key in owner.labels):

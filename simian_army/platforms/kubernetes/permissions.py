@@ -134,7 +134,7 @@ def needs_of(settings: ClusterSettings, kinds: Sequence[object], finds: Sequence
 
 
 def harms(kind: object) -> bool:
-    """Return whether a fault stops pods, which makes disruption budgets and autoscalers relevant."""
+    """Return whether this kind of fault stops pods, and so needs to read disruption budgets and autoscalers."""
     return FaultOptions.of(kind).unavailable in (TARGET, BLAST_RADIUS)
 
 
@@ -144,15 +144,15 @@ READ_FOR: Mapping[str, frozenset[str]] = {
     "scaled": frozenset({AUTOSCALERS}),
     "served": frozenset({SERVICES}),
 }
-"""The permissions that are needed only if a selector requests certain ``Target.facts`` entries.
+"""Maps a ``when`` condition in the RBAC table (``TABLE``) to the ``Target.facts`` keys that trigger it.
 
-Each key is a ``when`` condition in ``TABLE``, and its value names those entries. For example, rows with
-``when="budgets"`` apply only if a selector requests data about PodDisruptionBudgets.
+Some permissions are needed only to look up these facts. For example, rows with ``when="budgets"`` apply only if a
+selector requests data about PodDisruptionBudgets.
 """
 
 
 def reaches(kind: object) -> bool:
-    """Return whether a fault may harm pods in any namespace."""
+    """Return whether this kind of fault can affect pods anywhere in the cluster, not only in configured namespaces."""
     return _LIST_PODS in FaultOptions.of(kind).granted_everywhere()
 
 
@@ -162,8 +162,9 @@ _WORKLOADS = frozenset({"pods", "deployments", "statefulsets", "daemonsets", "re
 def is_powerful(kind: object) -> bool:
     """Return whether a fault's permissions, if granted in all namespaces, are equivalent to cluster-admin.
 
-    Running code in pods or reading Secrets gives access to every service account. On EKS, a ConfigMap in kube-system
-    defines the administrators.
+    This is the case if the fault can run code in pods or read Secrets, which gives access to every service account. It
+    is also the case if the fault can write ConfigMaps, because EKS lists its administrators in a ConfigMap in
+    kube-system.
     """
     return any(
         (
@@ -301,10 +302,12 @@ TABLE: tuple[PermissionRow, ...] = (
 
 
 def permissions_for(program: Program, needs: PermissionNeeds) -> tuple[Grant, ...]:
-    """Return the distinct permissions that a program needs, cluster-wide ones first. Wildcards are never used.
+    """Return the RBAC permissions that the agent, the watchdog or the uninstaller needs.
+
+    Cluster-wide permissions come first. The result contains no duplicates and no wildcards.
 
     Raises:
-        PlatformError: a search is for an unknown kind.
+        PlatformError: a target selector names an unknown kind.
     """
     found = dict.fromkeys([*_from_table(program, needs), *_for_faults(program, needs), *_for_searches(program, needs)])
     cluster_wide = [grant for grant in found if not grant.scope]
@@ -341,9 +344,10 @@ def _for_faults(program: Program, needs: PermissionNeeds) -> Iterator[Grant]:
 
 
 def fault_permissions(program: Program, kind: object) -> Iterator[tuple[str, Permission]]:
-    """Yield each permission that a program needs for one fault, with its scope: ``cluster`` or ``near``.
+    """Yield ``(scope, permission)`` for each RBAC permission that ``program`` needs for one kind of fault.
 
-    ``near`` means the configured namespaces.
+    The scope is ``"cluster"`` if the permission is needed cluster-wide, or ``"near"`` if it is needed only in the
+    configured namespaces.
     """
     wide = FaultOptions.of(kind).granted_everywhere()
     for permission in _permissions_of(program, kind):

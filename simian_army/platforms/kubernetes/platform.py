@@ -99,7 +99,7 @@ class Kubernetes(Value):
         clock: Clock | None = None,
         time_left: Callable[[], float] = lambda: float("inf"),
     ) -> Kubernetes:
-        """Load the credentials named in the settings. The connection is opened by the first request.
+        """Create the platform with the credentials named in ``settings``. It does not connect until the first request.
 
         ``time_left`` returns the number of seconds for which the agent may still make changes. Bulk evictions check it
         before evicting each pod.
@@ -142,7 +142,11 @@ class Kubernetes(Value):
         return self.finder.find(selector)
 
     def parts(self, selector: Selector) -> Sequence[Selector]:
-        """Split a selector into one per namespace, if the namespaces are configured without patterns."""
+        """Split a selector into one selector per namespace.
+
+        The selector is not split if its kind is cluster-scoped, or if its namespaces are known only as wildcard
+        patterns.
+        """
         scopes = (
             Scopes((self.settings.namespaces, selector.scopes)).exact() if find_kind(selector.kind).namespaced else None
         )
@@ -190,7 +194,7 @@ class Kubernetes(Value):
         meta = parse_metadata(decode_object(self.client.host, call, self.client.read(call)))
         if meta is None:
             raise PlatformError(
-                f"{self.client.host}: {call}: cannot identify the cluster, because the namespace has no UID"
+                f"{self.client.host}: {call}: cannot identify the cluster, because kube-system has no UID"
             )
         self._known_uids[address] = meta.uid
         return (replace(address, id=meta.uid),)
@@ -209,7 +213,10 @@ class Kubernetes(Value):
         return Identity(self.name, "", session.host, self.settings.embedded, name=name, authority=session.authority)
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield every object that has a fault mark, searching nodes, pods and the configured kinds.
+        """Yield ``(target, mark)`` for each object that is labelled as having an active fault.
+
+        The mark is the fault's signed record, from the object's annotations. Nodes, pods and the kinds in
+        ``settings.marked`` are searched.
 
         If a list request fails, the objects from the other lists are yielded first, and then the error is raised.
         """
@@ -292,8 +299,9 @@ class Kubernetes(Value):
     def _expect_unchanged(self, pod: Target) -> None:
         """Verify that a pod has not changed since the guards checked it.
 
-        The server could check this as an eviction precondition, but only after charging the eviction to the
-        PodDisruptionBudget. A failed eviction would then block all other evictions for two minutes.
+        An eviction precondition is not used for this, because the API server deducts the eviction from the
+        PodDisruptionBudget before it checks preconditions. A failed precondition would then block all other evictions
+        for two minutes.
 
         Raises:
             Gone, Conflict: the pod was deleted or has changed.
@@ -422,7 +430,10 @@ class Kubernetes(Value):
         return PolicyReports(self.finder, self.settings.fleet, frozenset(monkeys), self.may_go_on)
 
     def policy_results(self, policies: tuple[str, ...], results: frozenset[str]) -> PolicyResults:
-        """Return a reader for the policy report entries that match these policies and results."""
+        """Return a reader that finds violations of ``policies`` in the cluster's policy reports.
+
+        ``results`` lists the report results that count as violations, such as ``fail``.
+        """
         return PolicyResults(self.finder, policies, results)
 
     def write_event(self, event: ObjectEvent) -> None:

@@ -1,7 +1,7 @@
-"""Follow the pods of workloads with watches. The watches are filtered server-side and shared between workloads.
+"""Track changes to workloads' pods, using watches that are filtered server-side and shared between workloads.
 
-Only a watch shows how an evicted pod ended: the kubelet deletes the pod right after it has written the final status.
-If the watch permission is missing, the pods are listed every two seconds instead.
+A watch is the only way to see how an evicted pod terminated, because the kubelet deletes the pod right after writing
+its final status. Without the watch permission, the pods are listed every two seconds instead.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class PodFeeds(Struct):
 
     @classmethod
     def of(cls, finder: Finder, settings: ClusterSettings, checked: CheckedPods) -> PodFeeds:
-        """Return the pod source for a cluster. Nothing is read until it is used."""
+        """Create the ``PodFeeds`` that streams a cluster's pod changes. It sends no requests until it is first used."""
         return cls(finder, CallerSearch(finder, settings), checked)
 
     def follow(self, group: str, listener: PodListener) -> Callable[[], None]:
@@ -73,7 +73,11 @@ class PodFeeds(Struct):
             return self._feeds[call].add(group, listener)
 
     def callers(self, targets: Sequence[Target]) -> Callers:
-        """Return the workloads that refer to one of these Services, or to a Service that selects one of these pods."""
+        """Find the workloads that call these targets, which may be Services or pods.
+
+        A workload counts as a caller if it refers to a target Service by name, or to a Service that selects a target
+        pod.
+        """
         return self.search.find(targets)
 
     def _shared_list(self, scope: str) -> Call | None:
@@ -115,10 +119,10 @@ class PodFeeds(Struct):
 
 
 class Feed(Struct):
-    """A cached list of pods, kept up to date by a background thread that notifies each workload's ``listeners``.
+    """Watches a set of pods in a background thread, caches their state, and reports changes to listeners.
 
-    If ``since`` is set, the first watch starts at that resourceVersion, so that it also reports pods that terminated
-    before the initial list request.
+    ``listeners`` are registered per workload. If ``since`` is set, the first watch starts from that resourceVersion, so
+    that it also catches pods that terminated before they were first listed.
     """
 
     finder: Finder

@@ -31,10 +31,13 @@ FLEET, MONKEY = "simian-army/fleet", "simian-army/monkey"
 """The labels that identify the fleet and the monkey that wrote a report."""
 
 RESULTS = {"error": "fail", "warning": "warn", "info": "warn"}
-"""Maps a finding's severity to a PolicyReport ``result`` value. Used for findings that need fixing."""
+"""The PolicyReport ``result`` to write for a finding that needs fixing, keyed by the finding's severity."""
 
 STATES = {"prove": "skip", "proved": "pass"}
-"""Maps a finding's state to a PolicyReport ``result`` value. Used for findings that need no fix."""
+"""The PolicyReport ``result`` to write for a finding that needs no fix, keyed by the finding's state.
+
+``prove`` means not tested yet, and ``proved`` means tested successfully.
+"""
 
 SEVERITIES = {"error": "high", "warning": "medium", "info": "info"}
 
@@ -48,9 +51,10 @@ Place: TypeAlias = tuple[str, str]
 
 
 class PolicyReports(Value):
-    """Manages the policy reports that this installation writes to a cluster. Other reports are never modified.
+    """Manages the policy reports that this fleet writes to a cluster. Other reports are never modified.
 
-    ``monkeys`` names all monkeys that write reports. ``may_go_on`` returns whether writes are still allowed.
+    ``monkeys`` lists all monkeys that write reports. ``may_go_on`` is called before each write, which is skipped if it
+    returns False, for example because this agent is no longer the leader.
     """
 
     finder: Finder

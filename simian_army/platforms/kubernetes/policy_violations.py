@@ -52,9 +52,9 @@ class _Answer(NamedTuple):
 
 
 class PolicyResults(Struct):
-    """Finds the objects that violate certain policies. Thread-safe.
+    """Finds policy violations in the reports that tools such as Kyverno write. Thread-safe.
 
-    - ``policies``: case-insensitive shell-style patterns for ``POLICY`` or ``SOURCE/POLICY``.
+    - ``policies``: the policies to look for, as case-insensitive globs that match ``POLICY`` or ``SOURCE/POLICY``.
     - ``results``: the report results that count as violations, such as ``fail``.
     """
 

@@ -70,7 +70,10 @@ def next_page(start: bytes) -> str:
 
 
 def _next_page(data: bytes, start: int, end: int) -> str:
-    """Return the continue token of the list in ``data[start:end]``. The list may be truncated."""
+    """Return the continue token from the protobuf list response in ``data[start:end]``.
+
+    The token comes before the items, so the rest of the response need not have arrived yet.
+    """
     key, start, after = next(_fields(data, start, end), (0, 0, 0))
     if key != _LIST_META or after > end:
         raise ValueError("the list has no metadata")
@@ -226,7 +229,10 @@ def _fields(data: bytes, at: int, end: int) -> Iterator[tuple[int, int, int]]:
 
 
 def _expect_integer(key: int) -> None:
-    """Raise an error unless the field is an integer, the only type in metadata besides strings and messages."""
+    """Raise ``ValueError`` unless the protobuf tag ``key`` has the varint (integer) wire type.
+
+    Apart from strings and nested messages, Kubernetes metadata contains only varint fields.
+    """
     if key & 7:
         raise ValueError(f"field {key >> 3} has unsupported wire type {key & 7}")
 
@@ -244,7 +250,7 @@ def _integer(data: bytes, at: int) -> tuple[int, int]:
 
 
 def _texts(entries: Iterable[bytes]) -> dict[str, str]:
-    """Decode a map of strings, in which each entry is a message."""
+    """Decode a protobuf ``map<string, string>``, such as an object's labels, from its encoded key-value entries."""
     pairs = (_message(entry, 0, len(entry)) for entry in entries)
     return {pair.get(_MAP_KEY, b"").decode(): pair.get(_MAP_VALUE, b"").decode() for pair in pairs}
 

@@ -81,7 +81,10 @@ def _container(container: Json) -> Json:
 
 
 def _pull_policy(image: str) -> str:
-    """Return `Always` for the tag `latest`, which is implied if the image has neither a tag nor a digest."""
+    """Return an image's default ``imagePullPolicy``: ``Always`` for the ``latest`` tag, otherwise ``IfNotPresent``.
+
+    An image with neither a tag nor a digest counts as ``latest``.
+    """
     name, _, digest = image.partition("@")
     tag = name.rpartition("/")[2].partition(":")[2]  # a colon before the last slash belongs to the registry's port
     return "Always" if tag == "latest" or (name and not tag and not digest) else "IfNotPresent"

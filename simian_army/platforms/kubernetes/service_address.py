@@ -74,22 +74,26 @@ def address_of(workload: Json, services: Iterable[Json]) -> ServiceAddress | Rea
 
 
 def ranked_services(services: Iterable[Json], labels: Mapping[str, str], workload: Json) -> list[Json]:
-    """Return the Services that select pods with these labels, best first.
+    """Return the Services that select pods with these labels, in order of preference for probing.
 
-    Services with a path annotation rank highest, followed by the Service that is named after the workload.
+    Services with a ``simian-army/request`` annotation come first, followed by the Service that has the same name as the
+    workload.
     """
     name, selecting = at(workload, "metadata.name"), selecting_services(services, labels)
     return sorted(selecting, key=lambda each: (_path_of(each) is None, _name(each) != name, _name(each)))
 
 
 def annotated_path(workload: Json, service: Json) -> str:
-    """Return the unvalidated URL path from a workload's or Service's ``REQUEST`` annotation; empty if there is none."""
+    """Return the URL path to probe from the ``simian-army/request`` annotation, or an empty string if it is not set.
+
+    The workload is checked first, then its pod template, then the Service. The path is not validated.
+    """
     paths = map(_path_of, (workload, at(workload, "spec.template") or {}, service))
     return next((path for path in paths if path is not None), "")
 
 
 def is_path(text: str) -> bool:
-    """Return whether tenant-supplied text is a plain URL path."""
+    """Return whether untrusted text is a plain URL path, such as ``/products``, with no host or query string."""
     return bool(_PATH.fullmatch(text))
 
 

@@ -10,7 +10,7 @@ from simian_army.core.model import NOTHING, Json
 from simian_army.platforms.kubernetes.facts import at, items_at, uses
 
 MAX_TEXT = 100_000
-"""The maximum number of characters searched in one value."""
+"""How many characters of each environment variable, argument or ConfigMap value to search for Service names."""
 
 _WORD = re.compile(r"""[^\s,;"'()\[\]{}<>|&]+""")
 _KEYS = re.compile(r"^(?:[-\w.]+=)*")
@@ -29,9 +29,11 @@ class ServiceName(NamedTuple):
 def named_services(pod: Json, namespace: str, config_maps: Mapping[str, Json] = NOTHING) -> frozenset[ServiceName]:
     """Return the Services that a pod or pod template may refer to in its environment, commands and arguments.
 
-    Every word that could be a host name is included, so intersect the result with the Services that exist. A Service's
-    callers are the workloads whose result contains that Service. ``config_maps`` maps ConfigMap names to their data;
-    the ConfigMaps that the pod uses are searched too. Secrets are never searched.
+    This is how the callers of a Service are found. Every word that could be a host name is included, so check the
+    result against the Services that actually exist.
+
+    The ConfigMaps that the pod uses are searched too; ``config_maps`` maps their names to their data. Secrets are never
+    searched.
     """
     texts = (text[:MAX_TEXT] for text in _texts(pod, config_maps) if isinstance(text, str))
     return frozenset(name for text in texts for host in _hosts(text) for name in _meanings(host, namespace))
@@ -58,7 +60,10 @@ def _texts(pod: Json, config_maps: Mapping[str, Json]) -> Iterator[object]:
 
 
 def _hosts(text: str) -> Iterator[str]:
-    """Yield possible host names in the text: whole words and URL hosts, but not keys, schemes, credentials or paths."""
+    """Yield everything in the text that could be a host name, either as a separate word or as the host in a URL.
+
+    For example, ``--url=http://user@web/cart`` yields only ``web``.
+    """
     for assignment in _WORD.findall(text):
         word = address = _KEYS.sub("", assignment)
         if "://" in word:

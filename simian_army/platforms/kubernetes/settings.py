@@ -23,10 +23,12 @@ IN_CLUSTER = "in-cluster"
 
 
 class OwnNames(Value):
-    """The names of Simian Army's own objects in the cluster. A field is empty if there is no such object.
+    """Where to find Simian Army's own objects in the cluster. A field is empty if there is no such object.
 
-    ``lease``, ``halt`` and ``records`` are the namespaces of the Lease, the halt ConfigMap and the watchdog's fault
-    records, and ``home`` is the namespace of our ``deployments``. ``configmap`` is the name of the halt ConfigMap.
+    - ``lease``: the namespace of the Lease.
+    - ``halt``, ``configmap``: the namespace and name of the halt ConfigMap.
+    - ``records``: the namespace of the watchdog's fault records.
+    - ``home``, ``deployments``: the namespace and names of Simian Army's Deployments.
     """
 
     fleet: str = ""
@@ -72,7 +74,7 @@ class ClusterSettings(Value):
     - ``floors``: the sources of lower limits on a workload's pod count, ``pdb`` and ``hpa`` (see
       disruption_budgets.py).
     - ``zones``: whether guards need the zones and regions of pods, which requires listing nodes.
-    - ``marked``: kinds of object that may have fault marks, besides nodes and pods.
+    - ``marked``: kinds of object that faults may mark with a label and annotations, besides nodes and pods.
     - ``annotations``: annotations that are read in addition to the labels.
     - ``exec``: whether faults may run commands in containers.
     - ``search_configmaps``: whether ConfigMaps are searched for the names of Services.
@@ -87,7 +89,7 @@ class ClusterSettings(Value):
     - ``own``: the names of Simian Army's own objects.
     - ``owners``: the API group and resource name of each custom resource that owns workloads.
     - ``own_defaults``: the metadata added to every object that we create.
-    - ``fleet`` and ``key``: the fleet's name and secret key, which are used to sign fault marks.
+    - ``fleet`` and ``key``: the fleet's name and secret key, which are used to sign the annotations that record faults.
     """
 
     context: str = ""

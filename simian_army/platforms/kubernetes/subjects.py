@@ -31,7 +31,11 @@ class SubjectFacts(TypedDict):
 
 
 def subject_facts(kind: str, obj: Json) -> SubjectFacts:
-    """Return an object's revision and its images by container. An object that runs no pods has no images."""
+    """Return an object's revision and container images, which record the version that a fault tested.
+
+    Images are keyed by container name; an object that runs no pods has none. For a node, the kubelet version and OS
+    image are returned instead.
+    """
     if kind == "node":
         system, kubelet = (_text(at(obj, f"status.nodeInfo.{name}")) for name in ("osImage", "kubeletVersion"))
         return SubjectFacts(images={"system": system} if system else None, revision=kubelet or None)

@@ -29,13 +29,17 @@ FEW = 3
 """The maximum number of workloads to read individually. Beyond that, list requests are used."""
 
 SPREAD = 16
-"""With this many namespaces or more, cluster-wide lists are faster, provided that they are permitted."""
+"""The maximum number of namespaces to list individually.
+
+Beyond that, a single cluster-wide list is faster, and is used if it is permitted.
+"""
 
 
 def survey(finder: Finder, targets: Sequence[Target], kinds: Sequence[str]) -> dict[str, Health]:
-    """Return the health of each target's workload, keyed by group.
+    """Return the health of each target's workload, keyed by ``namespace/Kind/name``.
 
-    ``kinds`` selects the disruption limits to read: ``pdb``, ``hpa``.
+    ``kinds`` selects which limits on losing pods to include: ``pdb`` for PodDisruptionBudgets, and ``hpa`` for
+    autoscaler minimums.
 
     Raises:
         PlatformError: the workloads or their pods could not be read.

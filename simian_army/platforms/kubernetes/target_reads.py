@@ -34,9 +34,9 @@ _LIST = msgspec.json.Decoder(_List)
 
 
 class CheckedPods(Struct):
-    """Stores the resourceVersion of the latest pod list that was read while checking a target.
+    """Remembers the resourceVersion at which pods were last listed during a target's safety checks.
 
-    A watch that starts at this version sees every effect of a fault that is injected after the check.
+    The fault is injected after those checks, so a watch that starts from this version sees all of the fault's effects.
     """
 
     _latest: tuple[float, int] | None = None
@@ -68,7 +68,10 @@ class TargetReads(KubernetesClient):
         self._answers = {call: pool.submit(client.read, call) for call in _calls_for(target)}
 
     def read(self, call: Call, started: Started | None = None) -> bytes:
-        """Return the body of a successful response. Metadata reads reuse the complete object if it is cached."""
+        """Return the response body for ``call``, from the cache if it was prefetched, or else from the API server.
+
+        A request for an object's metadata can be served by a cached copy of the full object.
+        """
         answer = self._answers.get(call) or self._answers.get(replace(call, partial=False))
         if answer and (error := answer.exception()):
             # raising the cached error itself would attach a traceback, which would keep the whole run in memory
@@ -86,7 +89,10 @@ class TargetReads(KubernetesClient):
 
 
 def _calls_for(target: Target) -> Iterator[Call]:
-    """Yield the reads that every check needs: the target, its owners, its namespace and the cluster's identity."""
+    """Yield the requests for the objects that a target's safety checks always need.
+
+    These are the target, its owners, its namespace, and the kube-system namespace, whose UID identifies the cluster.
+    """
     places = [(target.kind, target.name), *((level.kind.lower(), level.name) for level in target.levels)]
     for kind, name in places:
         if kind in KINDS:

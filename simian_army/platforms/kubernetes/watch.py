@@ -28,15 +28,16 @@ from simian_army.platforms.kubernetes.metadata import WHOLE, Entry, SharedLabels
 from simian_army.platforms.kubernetes.request import Call
 
 WATCH_SECONDS = 3
-"""The duration of a watch, in seconds.
+"""The timeout of each watch request, in seconds.
 
-A shorter watch would miss the final bookmark event, which the API server sends two seconds before the timeout.
+The API server sends a final bookmark event two seconds before the timeout, to confirm that no changes were missed. With
+a shorter timeout, that event would not arrive.
 """
 
 LEAST_LEAD = timedelta(seconds=WATCH_SECONDS + 0.5)
-"""The time needed to refresh the cached lists with watches.
+"""How long before a run its cached object lists must start being refreshed, for the watches to finish in time.
 
-If a run is due sooner than this, its targets are fetched with ordinary list requests instead.
+If the run is due sooner than this, its targets are fetched with ordinary list requests instead.
 """
 
 MANY = 16
@@ -55,9 +56,10 @@ T = TypeVar("T")
 
 
 class Copy(Value):
-    """A cached list: the matching objects by uid, at resourceVersion ``version`` or later.
+    """The cached result of a list request, with the objects keyed by UID.
 
-    ``since`` is the time of the request, in monotonic seconds.
+    The objects are at least as recent as the resourceVersion ``version``. ``since`` is when they were requested, in
+    seconds on the monotonic clock.
     """
 
     version: int
@@ -141,9 +143,12 @@ def _decode(lists: ObjectLists, call: Call, decoder: msgspec.json.Decoder[T], bo
 
 @dataclass(slots=True)
 class Copies:
-    """The cached lists of one cluster. Threads may share the cache: at worst, a list is lost and read again.
+    """Caches the results of list requests to one cluster, and refreshes them with watches.
 
-    ``patience`` is the watch timeout in seconds. ``trouble`` is the reason why the last update failed, or empty.
+    Threads may share the cache. At worst, a race discards a cached list, which is then fetched again.
+
+    ``patience`` is how long to wait for the watches, in seconds. ``trouble`` explains why the last refresh failed, and
+    is empty if it succeeded.
     """
 
     lists: ObjectLists
@@ -200,7 +205,7 @@ class Copies:
             elif change.entry:
                 entries[change.entry.metadata.uid] = change.entry
         if reached < version:
-            raise PlatformError(f"{request}: the watch ended at resourceVersion {reached}, before reaching {version}")
+            raise PlatformError(f"{request}: the watch ended early, at resourceVersion {reached} instead of {version}")
         share = SharedLabels().share
         for entry in entries.values():
             share(entry)
@@ -212,9 +217,9 @@ class Copies:
 
 @dataclass(slots=True)
 class CopiedLists(ObjectLists):
-    """Lists objects for a target search that runs repeatedly, and caches the metadata lists between searches.
+    """An ``ObjectLists`` that caches metadata lists, to speed up a target search that runs repeatedly.
 
-    Caching is turned off if the search needs more than ``MANY`` lists.
+    Each cached list needs its own watch, so caching is turned off if the search uses more than ``MANY`` lists.
     """
 
     separate: ClassVar[int] = 3
@@ -225,7 +230,7 @@ class CopiedLists(ObjectLists):
 
     @classmethod
     def of(cls, copies: Copies) -> CopiedLists:
-        """Create the lister for one search, backed by this cache."""
+        """Create a ``CopiedLists`` for one target search, using ``copies`` as its cache."""
         lists = copies.lists
         return cls(lists.client, lists.page_size, lists.forms, copies=copies)
 

@@ -89,7 +89,10 @@ class WebhookServices(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def read_ahead(self) -> None:
-        """Prefetch the Services in the background, so that guards need not wait. If this fails, they are read later."""
+        """Start looking up the webhooks' Services in the background, so that guards do not have to wait for them.
+
+        If the lookup fails, it is repeated when the Services are needed.
+        """
         in_background(lambda: self.services(KEPT / 2))  # an older response may have expired by the time of the check
 
     def services(self, kept: float = KEPT) -> Sequence[ExtensionService]:

@@ -54,7 +54,7 @@ from simian_army.platforms.kubernetes.request import Call
 
 
 class Workload(Value):
-    """The workload fields that ``WorkloadFacts`` needs as input.
+    """A summary of a workload, used to find its related objects, such as disruption budgets and Services.
 
     ``labels`` are its pods' labels, or None if it creates no pods. ``wanted`` is its desired pod count, or None if
     unknown. ``needs`` holds the pods' scheduling requirements.
@@ -70,22 +70,22 @@ class Workload(Value):
 
     @property
     def scaled(self) -> Scaled:
-        """The key by which autoscalers refer to this workload."""
+        """The workload's ``(namespace, kind, name)``, used to look up the autoscalers that scale it."""
         return self.scope, self.kind, self.name
 
     @classmethod
     def of(cls, kind: Kind, metadata: Meta, obj: Json) -> Workload:
-        """Extract the relevant fields from a complete object."""
+        """Build a ``Workload`` summary from a full Kubernetes object, such as a Deployment."""
         labels, wanted = pod_labels(kind.name.lower(), obj), at(obj, WANTED.get(kind.name, ""))
         found = (metadata.namespace, kind.name, metadata.name, metadata.uid, labels)
         return cls(*found, wanted if isinstance(wanted, int) else None, NodeNeeds.of(obj))
 
 
 class WorkloadFacts(Value):
-    """Computes a workload's ``Target.facts`` entries that come from related objects, such as disruption budgets.
+    """Looks up the objects related to workloads, such as disruption budgets, and summarises them for ``Target.facts``.
 
-    ``keep`` is the number of pods that must stay ready, and ``floors`` names the kinds of limit to respect:
-    PodDisruptionBudgets, autoscaler minimums or both (see disruption_budgets.py).
+    ``keep`` is how many of a workload's pods must stay ready. ``floors`` selects which other limits on losing pods
+    apply: PodDisruptionBudgets, autoscaler minimums or both (see disruption_budgets.py).
     """
 
     lists: ObjectLists
@@ -133,7 +133,11 @@ class WorkloadFacts(Value):
         return result
 
     def _services(self, scopes: Sequence[str]) -> Mapping[tuple[str, Label], Sequence[Json]] | None:
-        """Return the Services, indexed by namespace and by one label of their selector."""
+        """List the Services in these namespaces, or return None if they cannot be read.
+
+        To speed up matching them to workloads, each Service is indexed by its namespace and the first label in its
+        selector.
+        """
         try:
             found = run_in_parallel(
                 lambda scope: self.lists.collect(Call("list", SERVICE, scope), _read_service), scopes
@@ -199,7 +203,11 @@ class RelatedObjects(Value):
         return None if budgets is None else [_status(budget) for budget in budgets]
 
     def limits(self, workload: Workload) -> Limits | None:
-        """Return how many pods must stay ready, and the disruption limits from PDBs and HPAs; None if unknown."""
+        """Return the limits on how many pods the workload may lose, or None if they cannot be determined.
+
+        They consist of the configured number of pods that must stay ready, and any PodDisruptionBudgets and autoscaler
+        minimums.
+        """
         budgets, pods = self.budgets_over(workload), self._pods_of(workload)
         autoscalers = self.autoscalers if HPA in self.floors else {}
         if autoscalers is None or budgets is None or pods is None or workload.wanted is None:

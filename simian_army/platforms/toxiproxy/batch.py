@@ -24,7 +24,10 @@ Proxies: TypeAlias = Mapping[str, dict[str, Any] | str]
 """Maps each proxy name to the proxy's fields, or to an error message if the proxy cannot be read."""
 
 Toxic: TypeAlias = tuple[str, str]
-"""Identifies a fault's toxics: the proxy name, and the toxic name without its numeric suffix."""
+"""A ``(proxy name, toxic name)`` pair that identifies the toxics of one fault.
+
+A fault's toxics are named ``NAME.1``, ``NAME.2`` and so on. The pair holds just ``NAME``.
+"""
 
 
 def remove_toxics(server: ProxyServer, toxics: Sequence[Toxic]) -> list[Removal]:
@@ -56,7 +59,7 @@ class ToxicRemoval(Struct):
     _unsent: set[Toxic] = field(default_factory=set)
 
     def send(self, toxics: Sequence[Toxic]) -> None:
-        """Send each removal request once. Requests that have not started within ``SEND_FOR`` seconds are skipped."""
+        """Delete these toxics in parallel, without retries. Any not started within ``SEND_FOR`` seconds are skipped."""
         deadline = self.clock.monotonic() + SEND_FOR
 
         def remove(toxic: Toxic) -> None:
@@ -79,7 +82,10 @@ class ToxicRemoval(Struct):
             return Removal(proxy.proxy, removed=True, trouble=proxy.trouble)
         place = f"{self.server.endpoint}: {toxic[0]}"
         if any(name in self._unsent for name in left):
-            return Removal(trouble=f"{place}: removal deferred; the batch exceeded {SEND_FOR:g} s", under_way=True)
+            return Removal(
+                trouble=f"{place}: toxic removal deferred, because earlier removals took over {SEND_FOR:g} s",
+                under_way=True,
+            )
         still_there = f"{place}: the toxic {left[0][1]} is still present after being removed"
         return Removal(trouble=self._errors.get(left[0]) or still_there)
 

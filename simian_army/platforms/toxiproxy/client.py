@@ -25,7 +25,10 @@ TRIES = 3
 """The maximum number of attempts for a read request."""
 
 VERSION = "/version"
-"""The API path that still responds while toxiproxy is blocked on a toxic change."""
+"""The path of toxiproxy's version endpoint.
+
+It responds even while a toxic change is hanging, so it distinguishes a blocked proxy from a server that is down.
+"""
 
 _MAX_CONNECTIONS = 16
 _MAX_BYTES = 64 << 20  # far more than any real response
@@ -99,7 +102,7 @@ class ToxiproxyClient(Struct):
             self._exchange("GET", VERSION)
         except PlatformError:
             return error
-        reason = "a proxy is blocked, even for new connections, because one of its clients has stopped reading data"
+        reason = "a client has stopped reading data, which blocks its proxy, even for new connections"
         fix = "if this persists, restart toxiproxy and recreate its proxies"
         kind = Blocked if type(error) is PlatformError else type(error)
         return kind(f"{error}; {reason} (toxiproxy issue #558); {fix}")
@@ -154,11 +157,12 @@ class QuotedName(str):
 
 
 def bind_library(client: ToxiproxyClient) -> Any:
-    """Return a ``toxiproxy.Toxiproxy`` that sends its own requests and those of its proxies through ``client``.
+    """Return a ``toxiproxy.Toxiproxy`` object that sends all requests, including its proxies', through ``client``.
 
-    The library stores the host and port globally, in its ``APIConsumer`` class. This function copies the library's
-    methods with that global replaced by ``client``, so the library itself is unchanged. The result's ``proxy``
-    attribute builds a ``toxiproxy.Proxy`` from the fields that the server returned.
+    The toxiproxy library normally uses one global ``APIConsumer``, and so supports only one host and port. Instead of
+    patching the library, this function copies its methods and makes the copies use ``client``.
+
+    Call ``proxy(**fields)`` on the result to build a ``toxiproxy.Proxy`` from a server response.
     """
 
     class BoundProxy(_with_globals(Proxy, {_CONSUMER: client})):  # type: ignore[misc]
@@ -208,9 +212,10 @@ _GONE = frozenset({"proxy not found", "toxic not found"})
 
 
 class Blocked(PlatformError):
-    """Toxiproxy blocks requests for one proxy and for the proxy list, because that proxy's client stopped reading.
+    """Raised when a proxy hangs because one of its clients has stopped reading data.
 
-    Every other proxy can still be read and changed individually.
+    Toxiproxy then blocks API requests for that proxy and for the list of proxies. The other proxies can still be read
+    and changed individually.
     """
 
 

@@ -1,7 +1,8 @@
-"""Encode a fault's fleet, run and deadline in the name of its toxic, and sign them with the fleet's key.
+"""Record a fault's fleet, run and deadline in the names of its toxics, signed with the fleet's key.
 
-The name has a numeric suffix (``.1``, ``.2``) unless the fault's only toxic is a latency toxic. The suffix is not
-signed, because a name with another suffix still refers to the same fault.
+A fault's toxics share one name, followed by ``.1``, ``.2`` and so on. If its only toxic is a latency toxic, there is no
+suffix. The signature does not cover the suffix, because changing the suffix does not change which fault the name refers
+to.
 """
 
 from __future__ import annotations
@@ -37,9 +38,10 @@ def prefix(fleet: str) -> str:
 
 
 def toxic_name(key: bytes, endpoint: str, proxy: str, mark: Mark) -> str:
-    """Encode a mark as a toxic name: ``simian-<fleet>-<run>-<deadline>-<mac>``.
+    """Return the signed name for a fault's toxics: ``simian-<fleet>-<run>-<deadline>-<mac>``.
 
-    The deadline is in Unix time. The MAC covers the rest of the name, the endpoint and the proxy.
+    The fleet, run and deadline (in Unix time) come from ``mark``. ``<mac>`` is a signature over the rest of the name,
+    the endpoint and the proxy.
 
     Raises:
         UsageError: the key is empty, or the mark's fleet, run or deadline cannot be encoded in a name.
@@ -67,9 +69,10 @@ def without_number(name: str) -> str:
 
 
 def parse(name: str) -> Mark | None:
-    """Parse the mark in a toxic's name, or return None if the name contains no mark.
+    """Decode a fault's fleet, run and deadline from a toxic's name. Return None if the name has a different format.
 
-    The mark's ``kind`` is empty, and its signature is not checked. Call `is_genuine` to verify it.
+    The name does not include the fault's kind, so ``Mark.kind`` is empty. The signature is not checked; call
+    `is_genuine` for that.
     """
     match = _NAME.fullmatch(name)
     if match is None or int(match["deadline"]) > _MAX_TIMESTAMP:
@@ -94,9 +97,10 @@ def _mac(key: bytes, endpoint: str, proxy: str, unsigned: str) -> str:
 
 
 def marked_toxics(settings: ToxiproxySettings, endpoint: str, proxy: Json) -> Iterator[tuple[str, Mark | None]]:
-    """Yield the toxic name and the mark for each fault that this fleet has injected into a proxy.
+    """Yield ``(toxic name, mark)`` for each fault that this fleet has injected into a proxy.
 
-    The mark is None if its signature is invalid. Other fleets' toxics are skipped.
+    The mark is the fault's record, decoded from the toxic's name, or None if its signature is invalid. Other fleets'
+    toxics are skipped.
     """
     seen = set[str]()
     for toxic in proxy["toxics"]:

@@ -79,7 +79,10 @@ class Toxiproxy(Value):
         return tuple(_each(self.servers, self._identity))
 
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
-        """Yield the proxy and mark of each of this fleet's faults. The mark is None if its signature is invalid."""
+        """Yield ``(proxy, mark)`` for each of this fleet's active faults.
+
+        The mark is the fault's record, decoded from a toxic's name, or None if its signature is invalid.
+        """
         del scopes  # the configured servers are all there are
         failed: list[PlatformError] = []
 

@@ -27,7 +27,10 @@ Found: TypeAlias = tuple[Target, Json]
 """A target and its description from the AWS API. The description is empty if it was not fetched."""
 
 _GATEWAYS = ("natgateway", "transitgateway", "gatewayloadbalancer", "gatewayloadbalancerendpoint", "vpcendpoint")
-"""The types of network interface that carry the traffic of other subnets. AWS spells them in several ways."""
+"""The network interface types that may carry traffic for other subnets, such as NAT gateways.
+
+They are listed in lower case and without underscores, because AWS does not spell them consistently.
+"""
 
 _DATABASES = ("amazon-rds", "amazon-elasticache", "RDSNetworkInterface", "ElastiCache")
 """A network interface belongs to a database or cache if its RequesterId or Description starts with one of these."""
@@ -174,9 +177,10 @@ class _Reach(Value):
     # Resources that run on them
 
     def _with_riders(self, target: TemplateTarget, found: Sequence[Found]) -> list[tuple[Target, list[Target]]]:
-        """Pair each resource with the other resources that an action on it would affect.
+        """Pair each resource with the resources that an FIS action on it would affect indirectly.
 
-        These are the members of a database cluster, the instances attached to a volume, or the resources in a subnet.
+        A database cluster is paired with its instances, a volume with the instances that it is attached to, and a
+        subnet with the resources in it.
         """
         if target.resource_type == fis.DB_CLUSTER:
             return [(each, self._members(each, obj)) for each, obj in found]
@@ -211,7 +215,7 @@ class _Reach(Value):
         kind = str(obj.get("InterfaceType", ""))
         is_gateway = kind.replace("_", "").lower() in _GATEWAYS
         about = {
-            fis.UNFIT: f"a {kind} that is in a target subnet and may carry traffic for other subnets" * is_gateway,
+            fis.UNFIT: f"a {kind} that is in a targeted subnet but may carry traffic for other subnets" * is_gateway,
             fis.IS_DATABASE: any(str(obj.get(key)).startswith(_DATABASES) for key in ("RequesterId", "Description")),
         }
         return replace(self._of_ec2("network-interface", obj["NetworkInterfaceId"], obj.get("TagSet")), facts=about)
@@ -263,15 +267,16 @@ class _Reach(Value):
 def _as_terminated(instance: Target) -> Target:
     """Return a copy of the instance that is flagged as terminated.
 
-    The copy belongs to no group, so that guards do not count it as a group member.
+    The copy's ``group`` is cleared, so that guards no longer count the instance as part of its group.
     """
     return replace(instance, group="", levels=(), facts={**instance.facts, fis.IS_TERMINATED: True})
 
 
 def _filters(target: TemplateTarget, by_id: str) -> list[list[Obj]]:
-    """Return the EC2 filters that find a template target's resources, as one list of filters per request.
+    """Build the EC2 API filters that look up the resources for one target in an FIS template.
 
-    IDs are passed in a filter, because a request with a list of IDs fails if any of them is unknown.
+    Each inner list holds the filters for one request. Resource IDs go in the filter named ``by_id``, because passing
+    them as a request parameter would fail the whole request if any ID were unknown.
     """
     ids = [arn.rpartition("/")[2] for arn in target.resource_arns]
     return [[{"Name": by_id, "Values": part}] for part in parts(ids)] or [_tag_filters(target, wild=True)]

@@ -27,7 +27,7 @@ REACH = "experiment-reach"
 """A special ``Selector.kind``, used to search for all resources that an FIS experiment template can affect."""
 
 CHOSEN_BY, CARRIES, LOST_IN_STOP, UNFIT, IS_DATABASE = "chosenBy", "carries", "lostInStop", "unfit", "isDatabase"
-"""The keys in ``Target.facts`` that describe a resource which an FIS template can affect.
+"""The keys in ``Target.facts`` that describe how an FIS experiment template can affect a resource.
 
 - ``CHOSEN_BY``: the names of the template targets that may select it.
 - ``CARRIES``: the IDs of the resources that run on it, such as a subnet's instances.
@@ -107,7 +107,10 @@ class TemplateTarget(Value, rename="camel"):
 
 
 class StopCondition(Value):
-    """A template's stop condition. ``value`` is the ARN of a CloudWatch alarm, unless ``source`` is ``none``."""
+    """A condition that makes FIS stop an experiment.
+
+    ``value`` is the ARN of a CloudWatch alarm. A ``source`` of ``none`` means that there is no alarm.
+    """
 
     source: str
     value: str = ""

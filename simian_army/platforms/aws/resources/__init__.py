@@ -1,4 +1,7 @@
-"""AWS target kinds other than instances and Auto Scaling groups, one module each, built on ``base.Resources``."""
+"""Support for AWS targets other than instances and Auto Scaling groups, such as databases and load balancers.
+
+Each module subclasses ``base.Resources`` for its kind of resource.
+"""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ class Resources(ABC):
 
     @abstractmethod
     def target(self, region_client: RegionClient, obj: Obj) -> Target:
-        """Convert a description from ``get`` to a target."""
+        """Build a ``Target`` from the resource description that ``get`` returns."""
 
     def tags_to_select(self, target: Target) -> Mapping[str, str] | None:
         """Return the tags that a selector's tag query is matched against.
@@ -59,7 +59,10 @@ class Resources(ABC):
         return target.labels
 
     def health(self, region_client: RegionClient, group: Group) -> Health:
-        """Return the health of a group whose kind is in ``group_kinds``."""
+        """Return the health of a group of resources, such as an ECS service's tasks.
+
+        This method is called only for the kinds of group that the class lists in ``group_kinds``.
+        """
         del region_client
         return Health(None, 0, 0, f"health unknown: cannot determine the desired size of {group}")
 

@@ -33,9 +33,10 @@ _ARN = "arn:{partition}:elasticache:{region}:{account}"
 class Caches(Resources):
     """ElastiCache replication groups, as targets of the kind ``cache``.
 
-    A cache is in the zone of its primary node or, in cluster mode, in the zones of all its nodes.
+    A cache counts as being in its primary node's Availability Zone. In cluster mode, it counts as being in every zone
+    in which it has a node.
 
-    ``get`` adds the descriptions of the cache's nodes under ``Nodes``.
+    ``get`` returns AWS's description of the replication group, with an extra ``Nodes`` key that describes each node.
     """
 
     kind: ClassVar[str] = "cache"

@@ -121,8 +121,9 @@ def health_of_members(group: Group, arn: str, members: Mapping[str, str], parts:
     """Return the health of a database or cache from the states of its instances and its other components.
 
     ``members`` maps each instance's name to its state. ``parts`` does the same for other components, such as shards.
-    The first entry in ``members`` stands for the instance that a failover takes down. In the result, that instance is
-    identified by the database's or cache's own ``arn``.
+
+    A failover targets the whole database or cache, but takes down only one instance. To reflect this, ``Health.up``
+    identifies the first instance in ``members`` by the target's own ``arn``.
     """
     ids = {name: f"{arn}/{name}" if number else arn for number, name in enumerate(members)}
     up = frozenset(ids[name] for name, state in members.items() if state in _SERVING)

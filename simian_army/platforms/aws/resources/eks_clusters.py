@@ -20,11 +20,14 @@ if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
 CLUSTER = "EksCluster"
-"""The ``KIND`` in an EKS cluster's group name, ``account/region/KIND/NAME``."""
+"""The kind name for EKS clusters, as used in ``Target.group``: ``account/region/EksCluster/NAME``."""
 
 
 class EksClusters(Resources):
-    """EKS clusters, as targets of the kind ``eks-cluster``. ``Target.facts`` has their ``status``, but no zones."""
+    """EKS clusters, as targets of the kind ``eks-cluster``.
+
+    ``Target.facts`` includes the cluster's ``status``, but not its Availability Zones.
+    """
 
     kind: ClassVar[str] = "eks-cluster"
     group_kinds: ClassVar[tuple[str, ...]] = (CLUSTER,)

@@ -1,4 +1,7 @@
-"""FIS experiment templates as targets. A target's name is the template ID, and each is the only member of its group."""
+"""Find AWS Fault Injection Service (FIS) experiment templates, and represent them as targets.
+
+Each target is named after its template ID, and is in a group of its own.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,8 @@ _NO_EXPERIMENT = "EXP0000000000000"
 class ExperimentTemplates(Resources):
     """FIS experiment templates, as targets of the kind ``experiment-template``.
 
-    Reading a template's definition takes an extra request, so ``find`` includes it only if ``Selector.facts`` is set.
+    Fetching a template's full definition takes an extra request, so ``find`` does so only if the selector requests
+    details through ``Selector.facts``.
     """
 
     kind: ClassVar[str] = KIND

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.aws.client import RegionClient
 
 BALANCER = "LoadBalancer"
-"""The ``KIND`` in a load balancer's group name, ``account/region/KIND/NAME``."""
+"""The kind name for load balancers, as used in ``Target.group``: ``account/region/LoadBalancer/NAME``."""
 
 HEALTHY = "healthy"
 _AILING = ("initial", "unhealthy", "unhealthy.draining")
@@ -142,7 +142,7 @@ def targets_of(region: AwsRegion, group: Json) -> list[Obj]:
 
 
 def id_of(target: Json) -> str:
-    """Return the instance id, address or ARN of a target."""
+    """Return the ID of a load balancer target, which is an instance ID, an IP address or an ARN."""
     return str(facts.at(target, "Target.Id"))
 
 

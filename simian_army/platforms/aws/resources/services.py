@@ -1,4 +1,4 @@
-"""ECS services, which the conformity rules check. A service is named ``CLUSTER/SERVICE``."""
+"""Find ECS services, so that conformity rules can check them. Each becomes a target named ``CLUSTER/SERVICE``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ECS tasks. A task is named ``CLUSTER/SERVICE/ID``, and its group is its service."""
+"""Find ECS tasks. Each becomes a target named ``CLUSTER/SERVICE/ID``, and the tasks of one service form a group."""
 
 from __future__ import annotations
 
@@ -67,7 +67,10 @@ class Tasks(Resources):
         return {key: value for tags in nearest_last for key, value in tags.items()}
 
     def get(self, region_client: RegionClient, arn: str) -> Obj | None:
-        """Return the task even if it is stopped. ECS lists stopped tasks for at least an hour."""
+        """Describe the task with this ARN, or return None if it does not exist.
+
+        Stopped tasks are returned too; ECS keeps reporting them for at least an hour.
+        """
         found = (task for cluster in ecs.clusters_of(region_client, arn) for task in cluster.describe("tasks", [arn]))
         return next(found, None)
 
