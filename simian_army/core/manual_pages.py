@@ -6,5 +6,5 @@ from pathlib import Path
 
 
 def manual_page(name: str) -> str:
-    """Return the absolute path of a page such as ``guides/cluster.md``, for use in messages."""
+    """Return the absolute path of a documentation page, such as ``guides/cluster.md``, to show in a message."""
     return str((Path(__file__).parents[1] / "manual").resolve() / name)

@@ -19,7 +19,10 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import replace
 
 LABEL = "simian-army/held"
-"""The label that lets a selector find all objects that carry a fault mark. Its value is always ``"true"``."""
+"""The label that is set on objects with an active fault, so that a label selector can find them.
+
+Its value is always ``"true"``. The details of the fault are in an annotation (see ``ANNOTATION``).
+"""
 
 ANNOTATION = "simian-army/fault"
 """The annotation that contains the mark, the signed record of an active fault."""
@@ -35,10 +38,16 @@ that the pod itself has a fault to revert.
 """
 
 RETAINED = "retained"
-"""The key in a revert's ``Evidence.facts`` that lists objects left behind on purpose, as in ``secret shop/NAME``."""
+"""The key in ``Evidence.facts`` under which a revert lists the objects that it deliberately did not delete.
+
+Each entry is a kind and a name, such as ``secret shop/NAME`` for the backup of a Secret.
+"""
 
 UNMARKED = "unmarked"
-"""The key in a failed revert's ``Evidence.facts`` that lists which of the fault's objects have lost their mark."""
+"""The key in ``Evidence.facts`` under which a failed revert lists the objects that lost the fault's mark.
+
+The mark is the label and annotation that a fault puts on the objects it changes.
+"""
 
 MAX_BYTES = 8192
 """The maximum size of a serialised mark."""
@@ -60,13 +69,15 @@ def sign(key: bytes, unsigned: Mark, target: Target) -> Mark:
     mark = replace(unsigned, deadline=unsigned.deadline.astimezone(UTC), mac=_mac(key, unsigned, target.id))
     size = len(to_text(mark).encode())
     if size > MAX_BYTES:
-        problem = f"the revert data is too large for the fault mark ({size} bytes; the limit is {MAX_BYTES})"
+        problem = (
+            f"the revert data does not fit in the fault's annotation or tags ({size} bytes; the limit is {MAX_BYTES})"
+        )
         raise Refused(f"{mark.kind} on {target}: {problem}")
     return mark
 
 
 def verify(key: bytes, mark: Mark, target: Target, fleet: str) -> bool:
-    """Return True if ``fleet`` signed this mark and the signature covers this target.
+    """Check a mark's signature. Return True if ``fleet`` signed the mark with ``key`` for this particular target.
 
     If ``key`` is empty, the result is always False.
     """
@@ -74,19 +85,22 @@ def verify(key: bytes, mark: Mark, target: Target, fleet: str) -> bool:
 
 
 def verify_for_id(key: bytes, mark: Mark, target_id: str, fleet: str) -> bool:
-    """Return True if ``fleet`` signed this mark and the signature covers this target id."""
+    """Check a mark's signature. Return True if ``fleet`` signed the mark with ``key`` for the target with this id."""
     if not key or mark.fleet != fleet:
         return False
     return hmac.compare_digest(_mac(key, mark, target_id).encode(), mark.mac.encode(errors="surrogatepass"))
 
 
 def to_text(mark: Mark) -> str:
-    """Return the mark as canonical JSON, for an annotation or a tag."""
+    """Serialise a mark as canonical JSON, so that it can be stored in an annotation or an AWS tag."""
     return _canonical({**_body(mark), "mac": mark.mac})
 
 
 def from_text(text: str) -> Mark | None:
-    """Parse a mark, or return None if the text is not in canonical form. The signature is not checked."""
+    """Parse a mark from its JSON text, without verifying its signature.
+
+    Return None unless the text is exactly what ``to_text`` would produce.
+    """
     if len(text.encode(errors="replace")) > MAX_BYTES:
         return None
     try:
@@ -101,18 +115,21 @@ def from_text(text: str) -> Mark | None:
 
 
 def mark_text(obj: Json) -> str | None:
-    """Return the value of the object's mark annotation, authentic or not, or None if it has none."""
+    """Return the raw, unverified value of the object's ``simian-army/fault`` annotation, or None if it is not set."""
     text = _metadata_part(obj, "annotations").get(ANNOTATION)
     return text if isinstance(text, str) else None
 
 
 def has_mark_label(obj: Json) -> bool:
-    """Return True if the object has the mark label, with any value."""
+    """Return True if the object has the ``simian-army/held`` label (with any value), which flags an active fault."""
     return LABEL in _metadata_part(obj, "labels")
 
 
 def marked_evidence(state: str, *, is_changed: bool, is_marked: bool) -> Evidence:
-    """Report whether a fault is still in effect: its target must be both changed and marked.
+    """Report whether a fault is still in effect.
+
+    It is in effect if its change is still in place (``is_changed``) and the target still carries the mark that records
+    the fault (``is_marked``).
 
     ``state`` describes the target's current state, and is used in the result's message.
     """
@@ -122,17 +139,20 @@ def marked_evidence(state: str, *, is_changed: bool, is_marked: bool) -> Evidenc
 
 
 def is_marked(obj: Json) -> bool:
-    """Return True if the object has the mark label or the mark annotation."""
+    """Return True if the object has either the label or the annotation that an active fault puts on its target."""
     return has_mark_label(obj) or ANNOTATION in _metadata_part(obj, "annotations")
 
 
 def annotations_of(mark: Mark) -> dict[str, str]:
-    """Return the annotations that put this mark on an object."""
+    """Return the annotations that record a fault on an object: the signed mark, and its description if it has one."""
     return {ANNOTATION: to_text(mark), **({ABOUT: mark.about} if mark.about else {})}
 
 
 def remove_about(obj: Json) -> list[Json]:
-    """Return the JSON Patch operation that removes the ``ABOUT`` annotation, if the object has one."""
+    """Return a JSON Patch that removes the fault's human-readable description (``simian-army/about``) from an object.
+
+    The patch is empty if the object does not have that annotation.
+    """
     # JSON Pointer (RFC 6901) escapes a slash in a key as ~1.
     path = "/metadata/annotations/" + ABOUT.replace("/", "~1")
     return [{"op": "remove", "path": path}] if ABOUT in _metadata_part(obj, "annotations") else []
@@ -148,10 +168,13 @@ def _metadata_part(obj: Json, name: str) -> dict[str, Any]:
 # target, and the mark's undo data lists the target and the other objects.
 
 SIGNED_FOR = "struck"
-"""The key under which a mark's undo data stores the fault's target, whose id is part of the mark's signature."""
+"""The key in a mark's undo data that identifies the fault's target.
+
+The target's id is needed to verify the mark's signature when the mark is found on a different object.
+"""
 
 MARKED_OBJECTS = "bearers"
-"""The key in the undo data that lists the objects, other than the target, that carry the fault mark.
+"""The key in a fault's undo data that lists which objects, besides the target, are annotated with its mark.
 
 Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
 """
@@ -186,7 +209,7 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
 
 
 def is_created_for(mark: Mark, place: str) -> bool:
-    """Return True if an object's name shows that it belongs to something that this mark's fault created.
+    """Return True if an object appears, from its name, to be a child of an object that the fault created.
 
     ``place`` identifies the object as ``kind/namespace/name``. For example, ``pod/shop/proxy-x7f2k`` matches if the
     fault created an object named ``proxy`` in the ``shop`` namespace.
@@ -198,7 +221,7 @@ def is_created_for(mark: Mark, place: str) -> bool:
 
 
 def signed_target(mark: Mark) -> Target | None:
-    """Return the target named in a mark's undo data, or None if there is none."""
+    """Return the fault's target as stored in the mark's undo data, or None if the mark does not store it."""
     target = mark.undo.get(SIGNED_FOR)
     if not isinstance(target, Mapping):
         return None

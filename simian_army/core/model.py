@@ -15,7 +15,7 @@ from simian_army.core.values import PublicValue, RenamedValue, Value
 
 
 class Pace(PublicValue):
-    """How often a group receives a fault.
+    """How often a group of targets, such as a Deployment's pods, receives a fault.
 
     - ``mean``: the average number of days between two faults. A value below 1 means more than one fault a day.
     - ``least``: the minimum number of days between two faults.
@@ -54,8 +54,8 @@ class ClockReading(Value):
 class Floor(Value):
     """A lower limit on a group's size: a PodDisruptionBudget, an autoscaler, or an ASG's MinSize.
 
-    ``room`` is how many more members may be disrupted now, or None if unknown. ``detail`` shows the underlying numbers.
-    ``fix`` is the change that would allow one more disruption, or None if only waiting helps.
+    ``room`` is how many more pods or instances may be disrupted now, or None if unknown. ``detail`` shows the
+    underlying numbers. ``fix`` is the change that would allow one more disruption, or None if only waiting helps.
     """
 
     name: str
@@ -163,7 +163,9 @@ class Fault:
 
 
 class Finding(PublicValue):
-    """A read-only monkey's report about a target. ``severity`` is ``info``, ``warning`` or ``error``.
+    """A result that a read-only monkey reports about a target, such as a violated conformity rule.
+
+    ``severity`` is ``info``, ``warning`` or ``error``.
 
     - ``state``: ``fix`` (something is wrong), ``prove`` (the target still has to be tested with a fault), ``proved``
       (it passed that test, and ``proof`` is the run's id) or ``exempt`` (the owner has accepted the finding and given a
@@ -189,7 +191,7 @@ class Finding(PublicValue):
 
     @property
     def advice(self) -> str:
-        """The advice in ``detail``; empty if it has none."""
+        """The suggested fix: the second part of ``detail``, which has the form ``PROBLEM; ADVICE``. May be empty."""
         return self.detail.partition("; ")[2]
 
 
@@ -199,8 +201,8 @@ class Fix(PublicValue):
     ``change`` is one of:
 
     - ``label``: set the label (on AWS, the tag) ``key`` = ``value`` on the object ``place`` (its kind and name), or
-      remove it if ``value`` is None. A place without a name is the target itself. An empty ``place`` is the owner of
-      the target's group, or the target if it has no group.
+      remove it if ``value`` is None. If ``place`` has a kind but no name, the target itself is labelled. If it has
+      neither, the label goes on the target's top-level owner, or on the target if it has no owner.
     - ``setting``: change the configuration key ``key``, to ``value`` if that is known.
     - ``wait``: try again later. ``until`` is when the wait ends, if known.
     - ``command``: run the command ``value``.
@@ -221,12 +223,13 @@ class Fix(PublicValue):
 class Verdict(PublicValue):
     """A guard's decision to allow or deny a fault.
 
-    On a denial, ``final`` means that no other target would be allowed in this run either, and ``fix`` is the change
-    that would allow the fault, or None if the guard does not know.
+    These fields apply to denials:
 
-    Only built-in guards set ``code``, the machine-readable reason for a denial, and ``scope``, the namespace whose halt
-    caused it. ``key`` names the exact setting that caused a denial, where the guard's usual configuration key would be
-    too general.
+    - ``final``: True if every other target in this run would be denied too.
+    - ``fix``: the change that would allow the fault; None if the guard does not know of one.
+    - ``code``: the machine-readable reason. Only built-in guards set it.
+    - ``scope``: the halted namespace, if that is why the fault was denied. Only built-in guards set it.
+    - ``key``: the exact setting that caused the denial, if the guard's usual configuration key is too general.
     """
 
     guard: str
@@ -280,11 +283,11 @@ class Identity:
 
 
 class Health(PublicValue):
-    """A group's health: how many of its members are ready, and how many are wanted.
+    """The health of a group, such as a Deployment: its ready and desired numbers of members (pods or instances).
 
     - ``whole``: True if the group is fully healthy; None if unknown.
     - ``up``: the ids of the ready members.
-    - ``floors``: the lower limits on the group's size.
+    - ``floors``: the lower limits on the group's size, such as PodDisruptionBudgets.
     - ``moving``: the change in progress, such as a rollout; empty if there is none.
     - ``first``: the first member's ordinal, where members are numbered as in a StatefulSet.
     - ``images``, ``revision``: the images and revision that new members run, as in ``Subject``; None if unknown.
@@ -316,9 +319,9 @@ GRANTED = "granted"
 """The key in ``Evidence.facts`` that flags a passed permission check. `simian check` prints only a count of these."""
 
 ASKED = "asked"
-"""The key in ``Evidence.facts`` that flags a `simian check` result as a question for the user.
+"""The key in ``Evidence.facts`` that makes ``simian check`` show a result as a question instead of a pass or failure.
 
-Questions point out settings that are valid but may be unintended.
+It is used for settings that are valid but may not be what the user intended.
 """
 
 
@@ -341,16 +344,15 @@ Each item has ``at`` (ISO time) and ``text``. The ledger stores the list under t
 
 
 class Evidence(PublicValue):
-    """An observation of a target. ``holds`` is True if the target is in the expected state.
+    """The result of checking a target, for example after an injection or a revert.
 
-    ``under_way`` means that the platform is still applying the change, so the caller should check again later. The
-    effect may already hold, as with a machine that is shutting down.
-
-    ``ending`` is set to ``COMPLETED``, ``ABORTED`` or ``BROKEN`` if an active fault has ended or must end. The fault is
-    then reverted immediately. In a revert's evidence, ``ending`` reports how the fault had already ended.
-
-    ``code``, such as ``lost-mark``, classifies ``detail`` for callers that branch on it. ``brief`` is ``detail``
-    without internal information, for use in results. It is empty if the two would be the same.
+    - ``holds``: True if the target is in the expected state. ``detail`` describes what was observed.
+    - ``under_way``: True if the platform is still applying the change, so the caller should check again later.
+      ``holds`` may already be True, for example while a machine is shutting down.
+    - ``ending``: ``COMPLETED``, ``ABORTED`` or ``BROKEN`` if an active fault has ended or must end, which triggers an
+      immediate revert. A revert sets it to report how the fault had already ended.
+    - ``code``: a machine-readable category for ``detail``, such as ``lost-mark``.
+    - ``brief``: ``detail`` without internal information, to show in results; empty if there is nothing to leave out.
     """
 
     holds: bool

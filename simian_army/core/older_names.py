@@ -2,7 +2,7 @@
 
 All code that accepts an older name looks it up here. Help, messages and docs do not show these names, except for the
 table in docs/getting-started/migrating.md that `make docs` writes. JSON output has both names. Stored data (ledger
-rows, marks, records) keeps its stored names; ``EVENT_JSON``, and ``EVENT_DATA`` in payloads.py, map them to the current
+rows, marks, records) keeps the old names; ``EVENT_JSON``, and ``EVENT_DATA`` in payloads.py, map them to the current
 names for `--json`.
 
 To rename something, rename it in the code and add a row here:
@@ -55,7 +55,10 @@ STATES: Names = {"hit": "injected"}
 """The renamed results of a game day step."""
 
 EXPECTATIONS: Names = {"hit": "injected", "refused": "denied"}
-"""The renamed values of a step's ``expect`` in a game day file. The ledger and JSON output use ``refused``."""
+"""Maps the old values of a game day step's ``expect`` setting to the current ones.
+
+The ledger and JSON output still use the old value ``refused``.
+"""
 
 OBJECTS: Names = {"undertaker": "watchdog"}
 """Maps the old suffixes of the Helm chart's Deployment names to the current ones."""
@@ -128,7 +131,7 @@ PYTHON_NAMES: Names = {
     "Way": "FaultCase",
     "take_off": "remove_replicaset_marks",
 }
-"""The renamed public names in ``simian_army.testing`` and ``simian_army.copies``."""
+"""Maps old class and function names in ``simian_army.testing`` and ``simian_army.copies`` to the current ones."""
 
 ATTRIBUTES: Mapping[str, Names] = {
     "Attempt": ATTEMPT,
@@ -168,8 +171,8 @@ def with_older_fields(data: Mapping[str, Any]) -> dict[str, Any]:
 def with_todays_fields(stored: Mapping[str, Any], names: Names) -> dict[str, Any]:
     """Return a copy of ``stored`` in which each field with an older name also appears under its current name.
 
-    ``names`` maps older names to current ones. The original fields are left untouched. In the added copies, nested
-    fields are renamed too.
+    ``names`` maps older names to current ones. The original fields are left untouched. Any fields nested inside a newly
+    added field also get their current names.
     """
     renamed = {key: name for key, name in names.items() if key in stored and name not in stored}
     return {**stored, **{name: _renamed(stored[key], names) for key, name in renamed.items()}}

@@ -19,7 +19,10 @@ class PacesGroups(Protocol):
     """
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
-        """Return the group's fault frequency, a string explaining why it gets no faults, or None if not configured."""
+        """Return how often the group made up of these targets should get a fault.
+
+        If the group must get no faults, return a string that explains why. Return None if no frequency is configured.
+        """
         ...
 
 
@@ -44,12 +47,13 @@ class NeedsByPlatform(Protocol):
 
 @runtime_checkable
 class HasOptionalKinds(Protocol):
-    """A read-only monkey that inspects additional kinds of target, depending on what the fleet's faults affect."""
+    """A read-only monkey that may inspect extra kinds of resource, depending on which kinds receive faults."""
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-        """Return the additional target kinds to inspect. ``affected`` lists the kinds that the fleet's faults affect.
+        """Return the kinds of resource to inspect in addition to the monkey's usual ones.
 
-        The returned kinds are optional: one that cannot be read is skipped, and the rest are still inspected.
+        ``affected`` lists the kinds that the fleet's faults can affect. If one of the returned kinds cannot be read, it
+        is skipped and the rest are still inspected.
         """
         ...
 
@@ -114,15 +118,19 @@ def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
 
 
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-    """Return the additional target kinds that a monkey inspects, or ``()`` if it has no ``optional_kinds`` method.
+    """Return the kinds of resource that a read-only monkey inspects in addition to its usual ones.
 
-    ``affected`` lists the kinds that the fleet's faults affect.
+    The monkey chooses them based on ``affected``, the kinds that the fleet's faults can affect. The result is empty if
+    the monkey has no ``optional_kinds`` method.
     """
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 
 
 def group_pace_of(monkey: object) -> GroupPace:
-    """Return the monkey's ``pace`` method, or a default that returns None."""
+    """Return the monkey's ``pace`` method, which determines how often a group of targets gets a fault.
+
+    If the monkey has no such method, return a function that always returns None.
+    """
     return monkey.pace if isinstance(monkey, PacesGroups) else lambda _members: None
 
 
@@ -136,7 +144,10 @@ def parts_of(platform: object) -> Parts:
 
 
 def survey_of(platform: object) -> Survey:
-    """Return the platform's ``survey`` method, or a default that reads one group at a time."""
+    """Return the platform's ``survey`` method, which reads the health of many groups in one call.
+
+    If the platform has no such method, return a function that reads the groups one at a time.
+    """
     if isinstance(platform, Surveys):
         return platform.survey
 

@@ -22,10 +22,16 @@ from simian_army.core.values import replace
 
 @runtime_checkable
 class ClusterPlatform(Protocol):
-    """A platform whose target ids do not identify their cluster, so the connection has to be checked."""
+    """A platform, such as Kubernetes, that can report which cluster it is connected to.
+
+    A target's id does not include its cluster, so these methods are needed to detect a connection to the wrong one.
+    """
 
     def connection(self) -> Identity:
-        """Return the server's address and CA without sending a request. ``id`` is empty unless the uid is known."""
+        """Return the API server's address and CA fingerprint, without sending a request.
+
+        The result's ``id`` is the cluster's uid if that is already known, and empty otherwise.
+        """
         ...
 
     def identities(self) -> Sequence[Identity]:
@@ -33,7 +39,7 @@ class ClusterPlatform(Protocol):
         ...
 
     def get(self, target: Target) -> Json | None:
-        """Return the object that has the target's uid, or None if this cluster has no such object."""
+        """Fetch the target's Kubernetes object. Return None if this cluster has no object with the target's uid."""
         ...
 
 
@@ -92,7 +98,10 @@ def check_origin(platform: object, fault: Fault, *, by_address: bool = False) ->
 
 
 def was_injected_elsewhere(platforms: Mapping[str, object], intent: AuditEvent) -> bool:
-    """Return True if the fault that ``intent`` records was, or may have been, injected in another cluster."""
+    """Return True if a fault was injected in a cluster other than the connected one, or if that cannot be ruled out.
+
+    ``intent`` is the fault's INTENDED event in the ledger.
+    """
     try:
         fault, _ = fault_of(intent)
     except (KeyError, TypeError, ValueError):

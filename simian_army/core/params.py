@@ -1,4 +1,4 @@
-"""Declarations of fault parameters, from which configuration checks, help, docs and schemas are derived."""
+"""Declare the parameters of a fault. The declarations drive validation, help text, documentation and schemas."""
 
 from __future__ import annotations
 

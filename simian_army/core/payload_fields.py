@@ -1,8 +1,11 @@
-"""The base class and field types that `payloads.py` uses to declare event data.
+"""The base class and field types that ``payloads.py`` uses to declare event data.
 
-A payload is a typed view of the stored JSON object, not a decoded copy as a msgspec ``Struct`` would be. Most readers
-need only one or two fields from each of thousands of rows, and one invalid value must not make the rest of a row
-unreadable. Writers also need to omit a key in one event and store its default in another, as earlier releases did.
+A payload wraps the stored JSON object and decodes each field on access. Decoding the whole object into a msgspec
+``Struct`` would be a poor fit, for three reasons:
+
+- Most callers need only one or two fields from each of thousands of rows.
+- One invalid value must not make the rest of a row unreadable.
+- To match the format of earlier releases, some events must omit a key while others store its default value.
 """
 
 from __future__ import annotations
@@ -67,11 +70,11 @@ class Payload:
 
     @classmethod
     def from_json(cls, data: Json, *, strict: bool = False) -> Self:
-        """Return a view of a stored object.
+        """Wrap a stored JSON object in a payload, without copying it.
 
-        Set ``strict`` if the caller acts on the data, because falling back to a default would then be unsafe. In strict
-        mode, reading a field raises ``KeyError`` if its key is missing and not optional, and ``TypeError`` or
-        ``ValueError`` if its value is invalid.
+        Normally, a missing or invalid field reads as its default. Set ``strict`` if acting on such a default would be
+        unsafe. Reading a field then raises ``KeyError`` if a required key is missing, and ``TypeError`` or
+        ``ValueError`` if the value is invalid.
         """
         payload = object.__new__(cls)
         payload.data, payload._is_strict = data, strict
@@ -109,7 +112,8 @@ def stored(  # noqa: PLR0913 - most callers pass only three arguments
 ) -> T:
     """Declare a field that is stored under ``key`` as one of these JSON ``types``.
 
-    An ``optional`` key is not written if its value is empty. None is stored as null, and is never converted.
+    An ``optional`` key is not written if its value is empty. None is stored as null, and is never passed to ``encode``
+    or ``decode``.
     """
 
     def read(payload: Payload) -> Any:
@@ -174,7 +178,7 @@ def time(key: str) -> datetime:
 
 
 def json_object(key: str) -> Json:
-    """Declare a free-form object, such as a fault's parameters."""
+    """Declare a payload field that holds an arbitrary JSON object, such as a fault's parameters."""
     return stored(key, OBJECT, NO_KEYS, encode=dict)
 
 

@@ -2,8 +2,8 @@
 
 Write an event with ``event_factory.create(Phase.JUDGED, run, target, OutcomeData(outcome=CLEAN))``, and read it with
 ``OutcomeData.of(event).outcome``. A field can be renamed, but its key must not change, because existing ledgers and
-plug-ins depend on the keys. If a text field has a reason code, a second field with the prefix ``coded`` reads and
-writes both text and code.
+plug-ins depend on the keys. Some text fields, such as ``detail``, have a counterpart, such as ``coded_detail``, that
+reads and writes the text together with its reason code.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class EventData(Payload):
 
     @property
     def notified_owners(self) -> Sequence[str]:
-        """The owners to notify: the event's own ``owners``, or else the owners of its target."""
+        """The owners to notify about this event. If the event has no ``owners`` field, the target's owners are used."""
         return self.owners if "owners" in self.data else self.target.owners
 
 
@@ -124,7 +124,7 @@ class VerdictRow(Payload):
 
 
 class IneligibleRow(Payload):
-    """A count of the targets that were ineligible for a fault for the same reason.
+    """One reason why targets were not eligible for a fault, and the number of targets that it applied to.
 
     If ``guard`` is empty, the row is a total for all the reasons that are not listed separately.
     """
@@ -178,7 +178,9 @@ class SelectionData(EventData):
 
 
 class RunData(SelectionData):
-    """The payload of a FIRED event, which starts a run. See ``Run`` for ``at``, ``seed`` and ``digest``.
+    """The payload of a FIRED event, which records the start of a run.
+
+    ``at`` is the run's scheduled time, ``seed`` is its random seed, and ``digest`` is a hash of the targets it found.
 
     - ``due``: the groups that were due for a fault. ``announced``: the targets whose owners were notified in advance.
     - ``gaps``: the namespaces, regions or servers that could not be read.
@@ -334,14 +336,17 @@ class OriginRow(Payload):
 
 
 class IntentData(FaultData):
-    """The payload of an INTENDED event. The same data is stored in the fault's watchdog record.
+    """The payload of an INTENDED event, which is written just before a fault is injected.
 
-    - ``undo``: the data needed to revert the fault, if it is reversible. For a momentary fault, ``before`` has what
-      ``prepare`` returned.
-    - ``reached``: the groups besides the target's that must recover.
+    The watchdog's record of the fault holds the same data.
+
+    - ``undo``: the data needed to revert a reversible fault.
+    - ``before``: for a momentary fault, such as an eviction, the prior state that ``FaultKind.prepare`` returned.
+    - ``reached``: the affected groups that must recover, in addition to the target's own group.
     - ``undisturbed``: the affected groups that do not need to recover.
     - ``recovery_limit``: the time allowed for recovery, in seconds. A fault without a limit gets no JUDGED event.
-    - ``approved``: who approved the fault. ``spare``: the kubectl command that stops the fault or exempts its workload.
+    - ``approved``: who approved the fault.
+    - ``spare``: the kubectl command that stops the fault or excludes its workload from faults.
     """
 
     places: Places = stored(
@@ -375,7 +380,7 @@ class IntentData(FaultData):
 
     @property
     def is_held(self) -> bool:
-        """True if the fault has to be reverted, even if its undo data has become unreadable."""
+        """True if the fault has to be reverted. This checks only that undo data is present, not that it is valid."""
         return self.data.get("undo") is not None
 
     @property
@@ -395,9 +400,9 @@ class IntentData(FaultData):
 
 
 class AttemptKeys(TypedDict, total=False):
-    """The keys of an INTENDED event that are needed to build an ``Attempt``.
+    """The subset of an INTENDED event's payload that is needed for an entry in the fault history (an ``Attempt``).
 
-    Decoding the rest of the payload, which is mostly guard verdicts, is eight times slower.
+    Decoding only these keys is eight times faster, mainly because it skips the guards' verdicts.
     """
 
     kind: Any
@@ -441,7 +446,9 @@ def _read_steps(steps: Sequence[Json]) -> Sequence[tuple[datetime, str]]:
 
 
 class EndData(EventData):
-    """The payload of REVERTED, STUCK and UNKNOWN events, and of CLOSED events that have a target.
+    """The payload of the events that record how a fault ended, or that its revert failed.
+
+    These are REVERTED, STUCK and UNKNOWN events, and CLOSED events that have a target.
 
     - ``why``: the reason for the revert. ``detail``: the state observed afterwards. ``took``: the seconds that the
       revert took.
@@ -451,8 +458,8 @@ class EndData(EventData):
       has the time and text of each step.
     - ``recovered``: the seconds that the target's group took to recover from a momentary fault; None if no recovery
       was seen.
-    - ``is_forced``: ``author`` closed the fault without a revert, and gave ``reason``. ``was`` is its previous phase,
-      and ``left`` lists the changes that remain.
+    - ``is_forced``: True if a user closed the fault without reverting it. ``author`` and ``reason`` say who did so and
+      why, ``was`` is the fault's previous phase, and ``left`` lists the changes that remain.
     """
 
     fault: str = text("kind")
@@ -505,8 +512,8 @@ class OutcomeData(EventData):
     """The payload of a JUDGED event, which records a fault's outcome.
 
     - ``recovered``: the seconds that the group took to recover; None if unknown. ``limit``: the seconds allowed.
-    - ``group_seconds``: the recovery time of each group in the blast radius. ``unrecovered``: the groups that missed
-      the limit.
+    - ``group_seconds``: the recovery time of each of the groups the fault affected. ``unrecovered``: the groups that
+      missed the limit.
     - ``result``: the result to report (see simian_army/results). Set only if it cannot be derived from ``outcome``.
     - ``cluster_uid``: the Kubernetes cluster in which the fault was injected.
     - ``case``, ``response``: for a failed rollout, its details and the action taken.
@@ -531,9 +538,9 @@ class OutcomeData(EventData):
 
 
 OUTCOME_KEYS, REACHED_KEY = ("group", "kind", "outcome", "result", "cluster", "lost"), "groups"
-"""The JSON keys of ``OutcomeData`` that SQL queries use.
+"""The JSON keys that the ledger's SQL queries read from an ``OutcomeData`` payload to find the latest outcomes.
 
-The queries group rows by ``OUTCOME_KEYS``. ``REACHED_KEY`` is the key under which ``group_seconds`` is stored.
+``OUTCOME_KEYS`` go in the GROUP BY clause. ``REACHED_KEY`` holds the recovery time of each affected group.
 """
 
 
@@ -541,7 +548,7 @@ class ResilienceData(EventData):
     """The payload of the events that a resilience test writes, such as the TESTED event with its results.
 
     In an INTENDED event, or the SKIPPED event of a dry run, ``report`` lists the planned tests. In an OBSERVED event it
-    has the results so far, and ``detail`` is what happens next.
+    has the results so far, and ``detail`` describes the test's next step.
     """
 
     fault: str = text("kind")
@@ -575,7 +582,7 @@ class SteadyStateData(EventData):
     It holds the fields of a ``Measurement`` or a ``Conclusion``, plus the following:
 
     - ``step``: the number of a game day's step; 0 for the whole game day.
-    - ``subject``: what was tested, if it was not a fault.
+    - ``subject``: what the checks were run for, if not for a fault.
     - ``runs``: the runs that a game day's conclusion covers.
     - ``unmeasured``: why a workload's clients were not measured. An event with this field has no measurement.
     """
@@ -593,7 +600,10 @@ class SteadyStateData(EventData):
 
 
 class AwaitedRow(Payload):
-    """The run that will follow a rollout, and the workload that it is for."""
+    """A pending run that starts once a workload's rollout has been stable for long enough.
+
+    ``kind``, ``name`` and ``scope`` identify the workload, and ``revision`` is the revision that was rolled out.
+    """
 
     run: str = text("run")
     at: datetime = time("at")
@@ -604,10 +614,15 @@ class AwaitedRow(Payload):
 
 
 class FindingData(EventData):
-    """The payload of a FOUND event, which records a ``Finding``. ``state`` is set only if a monkey reported it.
+    """The payload of a FOUND event, which records a ``Finding``.
 
-    Three fields are specific to certain rules. ``awaited`` is the run that a rollout has triggered. ``case`` describes
-    a rollback. ``cause`` is the number of a cause in a failed run's analysis, and records that its remedy is complete.
+    These fields are set only for some findings:
+
+    - ``state``: the finding's state, if a monkey reported the finding.
+    - ``awaited``: the pending run that a rollout has triggered.
+    - ``case``: the details of a rollback.
+    - ``cause``: set when a user marks one cause of a failed run as fixed. It is that cause's number in the run's
+      analysis.
     """
 
     rule: str = text("rule")
@@ -638,13 +653,13 @@ class ChangeData(EventData):
 class RequestData(EventData):
     """The payload of a REQUESTED event, which records a request from a CLI command to the agent.
 
-    ``verb`` is the requested action: ``once``, ``test``, ``revert`` or ``force``.
+    ``verb`` is the requested action: ``once``, ``test``, ``revert`` or ``force`` (close a fault without reverting it).
 
     - ``run``: the run to revert or close; empty for all. ``only``, ``fault``: the target and the fault of a new run.
     - ``by_game_day``: a game day sent this revert request, and ``reason`` explains who or what ended the run.
     - ``step``: the game day step to run. ``number`` is its position, and ``day`` identifies the game day.
     - ``params``, ``seconds``: the parameters and the time limit of resilience tests.
-    - ``settings``: the digests of the command's configuration. Early releases did not send them.
+    - ``settings``: hashes of the configuration that the CLI command loaded. Early releases did not send them.
     """
 
     verb: str = text("verb")

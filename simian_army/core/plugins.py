@@ -40,9 +40,10 @@ IMPORT = 15.0  # seconds allowed for importing a third-party plug-in: large libr
 
 UNKNOWN_END = f"unknown; assume that {STAYS}"
 NOTHING_TO_REVERT = "momentary: nothing to revert"
-"""Default texts for ``without_agent``, which explains what happens to a fault if both the agent and watchdog die.
+"""Default descriptions of what happens to an active fault if both the agent and the watchdog die.
 
-``UNKNOWN_END`` is used for reversible faults, and ``NOTHING_TO_REVERT`` for all others.
+They apply to fault kinds that do not describe this in their ``without_agent`` attribute. ``UNKNOWN_END`` is used for
+reversible faults, and ``NOTHING_TO_REVERT`` for all others.
 """
 
 
@@ -86,13 +87,16 @@ class Plugin(Value):
 
     @property
     def options(self) -> FaultOptions:
-        """The options that a fault's class declares. Other plug-ins, and any that failed to load, get defaults."""
+        """The optional attributes that a fault plug-in declares on its class.
+
+        If the plug-in is not a fault, or failed to load, all options have their default values.
+        """
         return FaultOptions.of(self.make)
 
     def parameters(self) -> Mapping[str, str]:
-        """A description of each of the plug-in's parameters.
+        """Maps the name of each of the plug-in's parameters to a description.
 
-        For a fault, it gives the meaning and allowed values. For other plug-ins, it gives the type and default.
+        A fault's descriptions give the meaning and allowed values. Those of other plug-ins give the type and default.
         """
         if self.make is None:
             return {}
@@ -132,7 +136,7 @@ class Plugin(Value):
         }
 
     def passed_on(self, fault: str = "") -> Params:
-        """Return the fault parameters that this monkey accepts through ``**params``.
+        """Return the parameters that this monkey accepts as ``**params`` and forwards to its fault.
 
         These are the parameters declared by the fault kind named ``fault`` and by the monkey's default fault kinds.
         """

@@ -58,7 +58,7 @@ class PodState(Value):
 
 
 class PodChange(StrEnum):
-    """The kinds of pod event. The values are stored in the ledger."""
+    """What can happen to a pod during a fault, such as an eviction or a crash. The values are stored in the ledger."""
 
     EVICTED = "evicted"  # the fault evicted or deleted the pod
     TERMINATED = "terminated"
@@ -147,7 +147,10 @@ class Callers(Value):
 
 
 class PodSource(Protocol):
-    """Reads the pods of one cluster. Read errors are reported as gaps in the measurement rather than raised."""
+    """Watches the pods of one cluster during a fault.
+
+    Read errors are not raised. They are passed on as text ("gaps"), so that the report can say what was not observed.
+    """
 
     def follow(self, group: str, listener: PodListener) -> Callable[[], None]:
         """Start sending updates about a workload's pods to a listener. Return a function that stops the updates."""

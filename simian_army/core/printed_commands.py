@@ -15,9 +15,10 @@ from shutil import which
 from typing import NamedTuple, TypeAlias
 
 EMBEDDED = "simian-embedded"
-"""The context and AWS profile in commands for the embedded platforms, which exist only inside our process.
+"""The dummy kubeconfig context and AWS profile name used in printed commands for the embedded demo servers.
 
-No real context or profile has this name, so a copied command fails without changing anything.
+Those servers exist only inside this process. No real context or profile has this name, so a pasted command fails
+without changing anything.
 """
 
 CONTEXT = "CONTEXT"
@@ -30,7 +31,10 @@ CONFIG = "CONFIG"
 """A placeholder for the configuration file."""
 
 SHELL_COMMANDS = ("kubectl", "aws", "simian")
-"""Advice that starts with one of these is a shell command. Any other advice is a sentence."""
+"""The programs that suggested fixes can invoke.
+
+A suggestion that starts with one of these names is displayed as a shell command, and any other as ordinary text.
+"""
 
 ENABLE_GROUP_SHIFT = (
     "autoscaling update-auto-scaling-group --region {} --auto-scaling-group-name {} "
@@ -52,7 +56,7 @@ _PLAIN_IN_AWS = re.compile(r"[\w.:/+@-]*")
 
 
 class Destination(NamedTuple):
-    """What printed commands apply to: a configuration file, a kubeconfig context and an AWS profile."""
+    """The configuration file, kubeconfig context and AWS profile to include in commands printed for the user."""
 
     config: Path | None = None
     context: str = ""
@@ -60,9 +64,10 @@ class Destination(NamedTuple):
 
 
 UNKNOWN = Destination(Path(CONFIG), CONTEXT, "PROFILE")
-"""The placeholders that printed commands use when the current thread's fleet is unknown.
+"""Placeholders for the configuration file, kubeconfig context and AWS profile in printed commands.
 
-They prevent a pasted command from running against the wrong fleet.
+They are used when it is not known which fleet a command is for, so that a pasted command cannot run against the wrong
+one.
 """
 
 _destination = Destination()
@@ -153,9 +158,10 @@ def installation(*packages: str) -> str:
 
 
 def kubectl(template: str, *values: CommandValue) -> str:
-    """Build a kubectl command that names the context, such as ``kubectl --context my-cluster get pod web-1``.
+    """Build a kubectl command for the user to copy, such as ``kubectl --context my-cluster get pod web-1``.
 
-    The template is filled in as described in ``simian``.
+    Each ``{}`` in the template is replaced with a shell-quoted value. The result is empty if a value looks like an
+    option or is not printable.
     """
     context = f"--context {quote(current_destination().context)} " if current_destination().context else ""
     command = _fill(template, values)
@@ -173,9 +179,10 @@ def without_context(command: str) -> str:
 
 
 def aws(template: str, *values: CommandValue) -> str:
-    """Build an AWS CLI command that names the profile, such as ``aws --profile ops ec2 describe-instances``.
+    """Build an AWS CLI command for the user to copy, such as ``aws --profile ops ec2 describe-instances``.
 
-    The template is filled in as described in ``simian``.
+    Each ``{}`` in the template is replaced with a shell-quoted value. The result is empty if a value looks like an
+    option or is not printable.
     """
     profile = f"--profile {quote(current_destination().profile)} " if current_destination().profile else ""
     command = _fill(template, values)

@@ -1,6 +1,6 @@
-"""The protocols between Simian Army's components: guards, monkeys, fault kinds, platforms and notifiers.
+"""The interfaces that guards, monkeys, fault kinds, platforms and notifiers implement.
 
-A ``ConfiguredMonkey`` pairs a monkey with its platform, and finds its targets there.
+This module also defines ``ConfiguredMonkey``, which pairs a monkey with the platform on which it looks for targets.
 """
 
 from __future__ import annotations
@@ -41,16 +41,19 @@ class Scene(RenamedValue):
     - ``now``: the current time, as a timezone-aware datetime in UTC. ``fleet``: the fleet's name.
     - ``use``, ``entry``: the name of the monkey's plug-in, and the monkey's name in the configuration.
     - ``fault``: the proposed fault, with its target.
-    - ``peers``: the discovered members of the target's group, including the target.
+    - ``peers``: the pods or instances found in the target's group, including the target.
     - ``recent``: the faults of the last few days, from the ledger.
     - ``blast_radius``: everything else that the fault affects; None if unknown.
     - ``identity``: the identity of the connected platform.
-    - ``halt``: the fleet-wide halt, if any. ``scope_halts``: the halts of individual scopes that the fault affects.
+    - ``halt``: the fleet-wide halt, if any. ``scope_halts``: the halts that apply to individual affected scopes, such
+      as namespaces.
     - ``dry_run``: True in a dry run.
     - ``health``: the health of the target's group; None if the fault does not make the target unavailable.
-    - ``group_health``: the health of each group in ``blast_radius``, by name; None if none becomes unavailable.
+    - ``group_health``: the health of the groups that the targets in ``blast_radius`` belong to, by group name; None if
+      the fault makes none of those targets unavailable.
     - ``scope_size``: the number of targets of this kind in the scope; None if they were not counted.
-    - ``most_unavailable``: how many members of each group in ``group_health`` become unavailable; None means all.
+    - ``most_unavailable``: how many pods or instances the fault takes down in each group in ``group_health``; None if
+      it takes down all of them.
     - ``held``: True if the fault is already active, and the guard is deciding whether it may continue.
     """
 
@@ -111,8 +114,8 @@ class FaultKind(Protocol):
     """A kind of fault: the change that it makes to a target, and how to undo that change.
 
     ``target_kind`` is the kind of target that it affects. A ``reversible`` fault is held in place for its duration and
-    then reverted; any other fault, such as an eviction, is called momentary. ``replaces`` means that a controller
-    replaces what the fault destroys.
+    then reverted; any other fault, such as an eviction, is called momentary. ``replaces`` is True if the fault destroys
+    objects that a controller then recreates.
 
     ``params`` documents the fault's parameters, and ``undo`` the fields of its undo data. Both map names to one-line
     descriptions. In ``params`` the value may instead be a ``Param`` with a type and limits. ``restores`` lists the
@@ -145,7 +148,10 @@ class FaultKind(Protocol):
 
     @property
     def permissions(self) -> Sequence[Sequence[str]]:
-        """The required permissions in the platform's terms; on Kubernetes: verb, API group, resource, subresource."""
+        """The permissions that the fault needs, in a platform-specific format.
+
+        On Kubernetes, each permission is ``(verb, API group, resource, subresource)``.
+        """
         ...
 
     def blast_radius(self, fault: Fault) -> BlastRadius:
@@ -156,12 +162,16 @@ class FaultKind(Protocol):
         """Read the state needed to undo the fault, without changing anything.
 
         Raises:
-            Refused: the fault does not apply: the target is gone or already in that state, or a parameter is invalid.
+            Refused: the target is gone, it is already in the state that the fault would cause, or a parameter is
+                invalid.
         """
         ...
 
     def inject(self, fault: Fault, mark: Mark) -> None:
-        """Apply the change, once. A reversible fault leaves ``mark`` on its target, in the same write where possible.
+        """Inject the fault, without retrying.
+
+        A reversible fault also stores ``mark``, the signed record used to revert it, on the target. Where possible, it
+        makes the change and stores the mark in a single write.
 
         Raises:
             Refused: the platform refused, and nothing was changed.
@@ -174,10 +184,12 @@ class FaultKind(Protocol):
         ...
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
-        """Undo the fault, restoring only the fields that still have our values. Must be safe to repeat at any time.
+        """Undo the fault. This method must be safe to call repeatedly and at any time.
+
+        Restore only the fields that still have the values that the fault set.
 
         In the returned evidence, ``holds`` is True if no effect of the fault remains: the prior state is restored, the
-        target is gone, or another writer has overwritten our values. The evidence's ``detail`` says which.
+        target is gone, or another writer has overwritten the fault's changes. The evidence's ``detail`` says which.
         """
         ...
 
@@ -217,7 +229,9 @@ class Platform(Protocol):
         ...
 
     def marked(self, scopes: Collection[str] = ()) -> Iterable[tuple[Target, Mark | None]]:
-        """Yield every target that is labelled as having an active fault, in the configured scopes and in ``scopes``.
+        """Yield every target that is labelled as having an active fault.
+
+        The search covers the configured scopes (namespaces, regions or servers), plus any given in ``scopes``.
 
         Each target is paired with its mark, the signed record of the fault. The mark is None if this fleet did not sign
         it for this exact target. ``Target.facts["mark"]`` then holds the unverified text, or an empty string if the
@@ -237,7 +251,7 @@ class Platform(Protocol):
 
 
 class AnnouncedScope(Guard, Protocol):
-    """The guard that limits a run to the faults that were announced for it."""
+    """A guard that allows only the faults that were announced to the targets' owners before the run."""
 
     @property
     def names(self) -> Sequence[str]:
@@ -245,7 +259,7 @@ class AnnouncedScope(Guard, Protocol):
         ...
 
     def includes(self, target: Target) -> bool:
-        """Return whether a fault was announced for this target or its workload."""
+        """Return True if the owners were warned in advance of a fault on this target or its workload."""
         ...
 
 
@@ -364,7 +378,8 @@ class Notice(PublicValue):
 
     ``severity`` is ``info``, ``warning`` or ``error``. ``facts`` describes the event in machine-readable form, with the
     keys fleet, phase, run, monkey, target, owners, fault, at (ISO time), actor, dry_run and embedded. For a failed
-    rollout it also has ``rollout``, the same payload that is sent to the hook configured under ``immune``.
+    rollout it also has ``rollout``, the same payload that is sent to the hook in the ``immune`` section of the
+    configuration.
     """
 
     title: str

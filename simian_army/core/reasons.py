@@ -1,4 +1,7 @@
-"""Reason codes. Decisions branch on the code of a reason; its text is for people and can be reworded freely."""
+"""Reasons for decisions and events, each with a machine-readable code and a human-readable message.
+
+Program logic depends only on the code, so the message can be reworded freely.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from simian_army.core.values import Value
 
 
 class Code(StrEnum):
-    """The kinds of reason. The values are stored in the ledger, so they must not change."""
+    """Machine-readable reason codes, such as why a fault ended. The ledger stores the values, so do not change them."""
 
     OTHER = "other"  # nothing depends on the reason, or a later release wrote a code that this one does not know
 
@@ -92,7 +95,11 @@ NO_REASON = Reason(Code.OTHER, "")
 
 
 def reason_json(key: str, reason: Reason) -> dict[str, Any]:
-    """Return a reason as event data: its text under ``key``, and its other fields under ``key`` plus a suffix."""
+    """Serialise a reason for an event's payload.
+
+    The text is stored under ``key``. The other fields, if set, go under ``<key>_code``, ``<key>_seen`` and
+    ``<key>_scope``.
+    """
     optional = {f"{key}_seen": reason.seen, f"{key}_scope": reason.scope}
     code = {f"{key}_code": str(reason.code)} if reason else {}
     return {key: reason.text, **code, **{name: value for name, value in optional.items() if value}}

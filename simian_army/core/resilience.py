@@ -19,7 +19,10 @@ STARTUP, SHUTDOWN, DEPENDENCY = "startup", "shutdown", "dependency"
 """The names of the tests."""
 
 LAST_TEST = "last-test"
-"""The key in ``Target.facts`` for the Unix time and revision of a workload's latest test. The engine fills it in."""
+"""The key in ``Target.facts`` that records when a workload last had a resilience test, and its revision then.
+
+The engine sets it to a ``(Unix timestamp, revision)`` pair, or to None if there was no recent test.
+"""
 
 SIDECAR = "simian-test"
 """The name of the test pod's sidecar container."""
@@ -84,7 +87,7 @@ class ResilienceTest(Value, omit_defaults=True):
     """The result of one resilience test on one workload.
 
     - ``dependency``: the host that a dependency test made unavailable.
-    - ``evidence``: what was measured, or else why nothing could be measured and how to fix that.
+    - ``evidence``: a description of the measurements. If nothing could be measured, it explains why and suggests a fix.
     - ``ruled_out``: the weaknesses that the test can detect but did not find. Any earlier findings of these
       weaknesses are resolved.
     - ``is_complete``: the test exercised everything that it is meant to cover.

@@ -1,4 +1,4 @@
-"""The reason why a revert keeps failing, as the ledger stores it, and the command that resolves the failure."""
+"""Record why a fault could not be reverted, and suggest a kubectl command to repair the affected object."""
 
 from __future__ import annotations
 
@@ -11,14 +11,18 @@ from simian_army.core.values import Value
 
 
 class RevertFailure(Value):
-    """A failed revert. For a fault that marks several objects, ``unmarked`` names those whose mark was removed."""
+    """The reason why a fault could not be reverted.
+
+    Some faults put their mark (a label and an annotation) on several objects. ``unmarked`` names any of those objects
+    that have since lost it.
+    """
 
     reason: Reason
     unmarked: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, evidence: Evidence) -> RevertFailure:
-        """Create the failure from the evidence that an unsuccessful revert returned."""
+        """Build a ``RevertFailure`` from the result of an unsuccessful revert."""
         return cls(Reason(Code(evidence.code), evidence.detail), _unmarked(evidence.facts or {}))
 
     @classmethod
@@ -42,7 +46,7 @@ class RevertFailure(Value):
         option, scope = (" --namespace {}", [namespace]) if namespace else ("", [])
         if self.reason.code in (Code.LOST_MARK, Code.EFFECT_REMAINS):
             names = self.unmarked or name
-            instruction = "To allow the revert, restore the label that marks the fault"
+            instruction = "To let the revert proceed, restore the label that the fault added"
             command = kubectl("label {} {} {}" + option, kind, names, f"{LABEL}=true", *scope)
         elif self.reason.code is Code.EDIT_CONFLICT:
             instruction = "To repair the object, manually undo the fault's changes"

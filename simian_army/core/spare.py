@@ -19,7 +19,7 @@ SPARE_ON = "simian-army/spare-on"
 """The annotation that exempts an object from faults on certain days.
 
 Its value is a comma-separated list of dates in the fleet's time zone. It can be set on a pod, a workload, a namespace
-or a node, and applies to that object and everything under it.
+or a node, and applies to that object and everything that belongs to it, such as its pods.
 """
 
 _DATE = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
@@ -46,7 +46,7 @@ def _parse_date(text: str) -> date:
             return date.fromisoformat(text)
     except ValueError:  # such as the 30th of February
         pass
-    raise ValueError(f"{maybe_quoted(text) or 'an empty value'} is not a date such as 2026-12-24")
+    raise ValueError(f"{maybe_quoted(text) or 'an empty value'} is not a valid date (expected YYYY-MM-DD)")
 
 
 def spare_command(target: Target, *days: date) -> str:
@@ -68,7 +68,8 @@ def spare_command(target: Target, *days: date) -> str:
 def workload_of(target: Target) -> Target:
     """Return a ``Target`` for a pod's top-level workload, such as its Deployment.
 
-    The result still has the pod's id. Bare pods and targets that are not pods are returned unchanged.
+    The result has the workload's kind, name and labels, but keeps the pod's ``id``. Bare pods and targets that are not
+    pods are returned unchanged.
     """
     if target.kind == "pod":
         kind, _, name = target.group.removeprefix(f"{target.scope}/").partition("/")

@@ -16,7 +16,7 @@ The platform sets them when it reads the complete object.
 
 
 class Subject(Value):
-    """A snapshot of a workload at the time of a fault. A target that has no workload is its own subject.
+    """A snapshot of the workload that a fault tested, or of the target itself if it is not part of a workload.
 
     - ``images``: each container's image. For a node this holds its operating system, and for an instance its AMI. None
       means unknown.
@@ -34,9 +34,10 @@ class Subject(Value):
 
 
 class Location(Value):
-    """Where a test ran: ``id`` is the cluster uid, account or server, and ``name`` is its display name.
+    """The cluster, AWS account or toxiproxy server in which a fault was injected or a test was run.
 
-    Both are empty if unknown. ``embedded`` is True for our own demo server.
+    ``id`` identifies it (a cluster by its uid), and ``name`` is its display name. Both are empty if unknown.
+    ``embedded`` is True for the built-in demo servers.
     """
 
     platform: str
@@ -51,7 +52,7 @@ class Location(Value):
 
     @property
     def cluster(self) -> str:
-        """The uid of a real Kubernetes cluster. Empty for other platforms and for the short-lived embedded cluster."""
+        """The Kubernetes cluster's uid. Empty for other platforms and for the embedded demo cluster."""
         return self.id if self.platform == "kubernetes" and not self.embedded else ""
 
 

@@ -54,12 +54,13 @@ the pod uses. Evicting DaemonSet pods may stop a node's log shipping, storage dr
 """
 
 STAYS_UP = "staysUp"
-"""The key in ``Target.facts`` that is true if an object is affected by a fault but stays available."""
+"""The key in ``Target.facts`` that flags a resource as remaining available even though a fault affects it."""
 
 FILE, LINE, LINES = "file", "line", "lines"
-"""The keys in ``Target.facts`` that locate a target in the manifest file it was read from.
+"""The keys in ``Target.facts`` that give the source location of a target that was read from a manifest file.
 
-They hold the file's name, the line on which the manifest starts, and the line numbers that a finding refers to.
+``FILE`` is the file name, ``LINE`` is the line on which the object starts, and ``LINES`` lists the lines that a finding
+refers to.
 """
 
 STDIN = "-"
@@ -116,10 +117,10 @@ def is_daemon(pod: Any) -> bool:
 
 
 def is_harmed(other: Any) -> bool:
-    """Return True if this target, which is in a fault's blast radius, is actually affected by the fault.
+    """Return True if a fault really disrupts ``other``, one of the objects that it could affect besides its target.
 
-    Return False for static pods, finished pods and objects that Simian Army created for a fault. A DaemonSet pod counts
-    as affected only if ``Target.facts[SWEPT]`` is set.
+    Static pods, finished pods and objects that Simian Army created for a fault never count as disrupted. Most faults
+    leave DaemonSet pods running, so those count only if they are flagged with ``Target.facts[SWEPT]``.
     """
     facts = other.facts
     stays_as_daemon = is_daemon(other) and facts.get(SWEPT) is not True
@@ -128,12 +129,12 @@ def is_harmed(other: Any) -> bool:
 
 
 OPT_OUT = "simian-army/opt-out"
-"""The label that excludes a target, and everything under it, from faults."""
+"""The label that excludes an object from faults. On a workload or namespace, it also excludes everything in it."""
 
 OPTED_IN, OPTED_OUT = "opted-in", "opted-out"
-"""The rule names of the FOUND events that record when a group opts in to faults or opts out.
+"""The values of ``rule`` in the ledger's FOUND events that record a group opting in to faults or opting out.
 
-They are also the prefixes of those events' keys.
+The unique key of such an event starts with the same value, as in ``opted-in/shop/Deployment/web``.
 """
 
 CALENDAR = "simian-army/calendar"
@@ -184,20 +185,21 @@ NAMESPACE_PREFIXES = ("namespace ", "namespace/", "ns ", "ns/")
 
 
 class NamedScope(Value):
-    """A target ``scope``: a namespace, an account's region, or a toxiproxy server."""
+    """The result of resolving a name that refers to a whole namespace, AWS region or toxiproxy server."""
 
     scope: str
 
 
 ALL_MONKEYS, THIS_MONKEY = "the configured monkeys", "this monkey"
-"""The phrases that error messages use for who searched for targets, as in "this monkey found no targets"."""
+"""The possible subjects of error messages about a failed target lookup, as in "this monkey found no targets"."""
 
 
 def resolve(name: str, found: Sequence[Target], finder: str = ALL_MONKEYS) -> Target | NamedScope:
-    """Resolve a name typed by a user to a target or a scope.
+    """Resolve a name typed by a user to one of the ``found`` targets, or to a scope such as a namespace.
 
-    ``web-1``, ``shop/web-1``, ``pod shop/web-1`` or an id names a target. ``shop/web`` or ``deployment shop/web`` names
-    a group's first member, and ``shop`` names a scope.
+    - ``web-1``, ``shop/web-1``, ``pod shop/web-1`` or an id resolves to that target.
+    - ``shop/web`` or ``deployment shop/web`` resolves to the first target in that group, sorted by name.
+    - ``shop`` resolves to the scope.
 
     Raises:
         UsageError: the name is unknown or ambiguous; the message suggests alternatives.
@@ -234,18 +236,21 @@ def find_by_name(name: str, found: Sequence[Target]) -> Target:
     """
     target = resolve(name, found, THIS_MONKEY)
     if isinstance(target, NamedScope):
-        raise UsageError(f"{target.scope} is not a single target: specify one of the targets in it")
+        raise UsageError(f"{target.scope} is a whole namespace, region or server; specify a single target in it")
     return target
 
 
 def is_called(name: str, target: Target) -> bool:
-    """Return True if a name matches the target or its group: ``shop/web``, ``deployment/web``, ``deploy shop/web``."""
+    """Return True if ``name`` refers to the target or to its group.
+
+    Several forms are accepted, such as ``shop/web``, ``deployment/web`` and ``deploy shop/web``.
+    """
     names = (*_names(target), *group_names(target))
     return name in names or _with_full_kind(name) in names
 
 
 def is_whole_group(target: Target) -> bool:
-    """Return whether the target is a whole group, such as a workload, and not a member of one."""
+    """Return True if the target is itself a Kubernetes workload, such as a Deployment, rather than one of its pods."""
     return target.group.lower() == f"{target.scope}/{target.kind}/{target.name}" and target.platform == "kubernetes"
 
 
@@ -303,9 +308,9 @@ def _suggest(name: str, found: Sequence[Target], scopes: set[str], finder: str) 
 
 
 WORKLOADS = "workloads"
-"""The key for the list of a target's workloads in ``Target.facts`` and in INTENDED events.
+"""The key that lists the workloads a target belongs to. It is used in ``Target.facts`` and in INTENDED events.
 
-For the target of a fault, the list also includes the workloads of all other objects that the fault affects.
+If a fault on the target also affects other objects, such as the pods on a drained node, their workloads are listed too.
 """
 
 MOST_WORKLOADS = 10
@@ -313,9 +318,10 @@ MOST_WORKLOADS = 10
 
 
 class ObjectReference(NamedTuple):
-    """A reference to an object.
+    """A reference to a Kubernetes object.
 
-    ``api_version`` is empty if ``kind`` is a target kind, such as ``pod``. ``namespace`` is empty for a node.
+    ``kind`` is either a Kubernetes kind, such as ``Deployment``, or a lowercase ``Target.kind``, such as ``pod``. In
+    the second case, ``api_version`` is empty. ``namespace`` is empty for a node.
     """
 
     api_version: str
@@ -360,7 +366,7 @@ def owners_of(target: Target) -> tuple[str, ...]:
 
 
 def with_owners(target: Target, others: Iterable[Target]) -> Target:
-    """Return a copy of ``target`` with the owners of ``others`` added to ``Target.facts``, so that all are notified.
+    """Return a copy of ``target`` whose list of owners to notify also includes the owners of ``others``.
 
     ``others`` are the other targets that a fault affects, such as the pods on a drained node.
     """

@@ -65,8 +65,8 @@ SIMILAR = 0.6
 def suggest(name: str, known: Iterable[str], similarity: float = SIMILAR) -> str:
     """Return a suggestion such as ``did you mean minutes?`` for ``minuts``; empty if no known name is similar.
 
-    If ``name`` is hyphenated, the suggestion must resemble it in every word, unless ``name`` is what another tool calls
-    the same fault. A looser match would be unsafe, because faults with similar names, such as ``pod-kill`` and
+    Fault names from other chaos tools are translated to ours. For any other hyphenated name, every word must be similar
+    to the suggestion's. A looser match would be unsafe, because faults with similar names, such as ``pod-kill`` and
     ``pod-failure``, can have different effects.
     """
     meant = closest(name, known, similarity)
@@ -179,7 +179,7 @@ def check_length(text: str) -> None:
 
 
 def limited(text: str, most: int = MAX_LENGTH) -> str:
-    """Truncate untrusted text that is longer than ``most`` characters to ``most + 1`` characters.
+    """Truncate untrusted text to ``most + 1`` characters, deliberately one more than the limit.
 
     Truncating limits the cost of processing the text, and the extra character ensures that ``check_length`` still
     rejects it. Every platform applies this function to an object's labels, annotations, tags and owner names before any
@@ -189,7 +189,7 @@ def limited(text: str, most: int = MAX_LENGTH) -> str:
 
 
 def limited_texts(texts: dict[str, str]) -> dict[str, str]:
-    """Truncate the keys and values of labels, annotations or tags with ``limited``."""
+    """Return labels, annotations or tags with any overlong keys and values truncated (see ``limited``)."""
     if max(map(len, chain(texts, texts.values())), default=0) <= MAX_LENGTH:  # fast path: this runs for every object
         return texts
     return {limited(key): limited(text) for key, text in texts.items()}

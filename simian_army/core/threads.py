@@ -60,7 +60,7 @@ class ThreadPools:
     def close(self) -> None:
         """Shut down all pools, waiting for running work to finish.
 
-        Queued work is cancelled, and is left for the next Simian Army process to pick up.
+        Work that has not started yet is cancelled. Simian Army picks it up again the next time it runs.
         """
         for pool in self._pools.values():
             pool.shutdown(wait=True, cancel_futures=True)
@@ -97,7 +97,7 @@ class TimeLimited:
         try:
             # Python cannot kill a thread, so a hung call still occupies it. Fail fast instead of queueing behind it.
             if self._latest and not self._latest.done.is_set():
-                raise Late(f"a previous call exceeded {self.limit:g} s and has still not returned")
+                raise Late(f"a previous call timed out after {self.limit:g} s and is still running")
             call = self._latest = _Call(work)
             self._start(call)
             if not call.done.wait(self.limit):

@@ -106,7 +106,10 @@ class Names(Iterable[str], Container[str], Protocol):
 
 
 class LazyMapping(Mapping[str, V]):
-    """Calls ``make(name)`` to create each value on first access. If it returns None, the key is treated as missing."""
+    """A read-only mapping that computes each value on first access by calling ``make(name)``.
+
+    If ``make`` returns None, the key is treated as missing.
+    """
 
     def __init__(self, names: Names, make: Callable[[str], V | None]) -> None:
         self._names = names

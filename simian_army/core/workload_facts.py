@@ -1,8 +1,8 @@
 """Data about a workload that is not in its own manifest: its disruption budgets, limits and pod placement.
 
-The platform fills in these facts for each monkey that requests them, except ``HISTORY``, which comes from the engine.
-They are plain JSON in ``Target.facts``, and None if their source cannot be read. The functions below return them as
-typed values, or None if they are unknown or malformed.
+When a monkey requests this data, the platform stores it in ``Target.facts`` as plain JSON, or stores None if it cannot
+be read. Only ``HISTORY`` is filled in by the engine instead. The functions below convert the JSON to typed values, and
+return None if it is missing or malformed.
 """
 
 from __future__ import annotations
@@ -41,10 +41,13 @@ OBJECT = "object"
 """The key in ``Target.facts`` for the complete object, as the API server returns it."""
 
 OWN_NAMESPACE = "namespace"
-"""The key in ``Target.facts`` for a workload's namespace: its ``uid`` and its Simian Army ``annotations``."""
+"""The key in ``Target.facts`` that holds the uid and Simian Army annotations of the workload's namespace."""
 
 TODAY = "today"
-"""The key in ``Target.facts`` for the current UTC date, such as ``2027-03-31``. Monkeys do not read the clock."""
+"""The key in ``Target.facts`` for the current UTC date, such as ``2027-03-31``.
+
+The date is passed in this way because monkeys must not read the clock themselves.
+"""
 
 HISTORY = "history"
 """The key in ``Target.facts`` for a workload's fault ``History``. The engine fills it in from the ledger."""
@@ -131,7 +134,7 @@ class Autoscaler(Value):
 
 
 class ServedBy(Value):
-    """A Service and the pod ports that it targets, each as a number or name with its protocol.
+    """A Service that routes traffic to a workload. ``ports`` lists its ``(targetPort, protocol)`` pairs.
 
     Metrics ports are omitted because no client depends on them. A Service with only metrics ports is omitted too.
     """
@@ -167,7 +170,7 @@ class History(Value):
 
     - ``faults``: newest first.
     - ``opted_in``: True if the workload's pods may receive faults.
-    - ``days``: the workload's age; None if unknown.
+    - ``days``: the workload's age in days; None if unknown.
     - ``commands``: maps each fault kind to the command that injects it into the workload's pods. Only fault kinds that
       a configured monkey can inject are included.
     """
@@ -219,7 +222,7 @@ def _read(facts: Json, name: str, kind: type[T]) -> T | None:
 
 
 class MemberCount(Value):
-    """Calculates how many of a group's members would stay ready if one more fault were injected.
+    """Calculates how many of a group's members (pods or instances) would stay ready if another fault were injected.
 
     ``ours`` holds the members that already have an active fault. They may still be reported as ready if that fault has
     not taken effect yet. ``going`` holds the members that the new fault would take down. A member that is in both sets
@@ -232,25 +235,27 @@ class MemberCount(Value):
 
     @property
     def still_ready(self) -> frozenset[str]:
-        """The group members that still count as ready even though they have an active fault."""
+        """The ids of the pods or instances that have an active fault but are still reported as ready."""
         return self.ours & self.health.up
 
     @property
     def after(self) -> int:
-        """The number of ready members once all active faults and the new one have taken effect."""
+        """How many pods or instances will be ready once the active faults and the proposed fault take effect."""
         return len(self.health.up - self.ours - self.going)
 
     @property
     def missing(self) -> int:
-        """The number of members that are missing for reasons other than our faults."""
+        """How many of the desired pods or instances are unavailable for reasons other than an injected fault."""
         return self.health.wanted - len(self.health.up) - len(self.ours - self.health.up)
 
     def leaves(self, must_stay: int) -> bool:
-        """Return True if at least ``must_stay`` members stay ready."""
+        """Return True if the proposed fault would leave at least ``must_stay`` pods or instances ready."""
         return self.after >= must_stay
 
     def has_room(self, floor: Floor) -> bool:
-        """Return True if a limit, such as a PodDisruptionBudget, allows the active faults and the new one.
+        """Return True if ``floor`` allows enough disruptions for both the active faults and the proposed fault.
+
+        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget.
 
         Return False if the number of disruptions that the limit allows is unknown.
         """

@@ -24,7 +24,11 @@ def demo_cloud_server() -> Iterator[CloudServer]:
 
 
 def demo_cloud(url: str) -> None:
-    """Create the demo's instances ``till`` (opted in) and ``ledger-db`` (opted out), and its Auto Scaling Group."""
+    """Create the demo's resources on the embedded AWS server at ``url``.
+
+    These are an Auto Scaling Group and two EC2 instances: ``till``, which is opted in to faults, and ``ledger-db``,
+    which is opted out.
+    """
     session, config = Session(), Config(user_agent_extra=SEEDING, proxies={}, retries={"total_max_attempts": 1})
     session.set_credentials("embedded", "embedded")
     ec2, scaling = (

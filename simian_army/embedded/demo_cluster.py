@@ -28,8 +28,8 @@ def demo_cluster() -> Iterator[KubeServer]:
 def demo_objects(web_labels: dict[str, str] | None = None) -> list[Json]:
     """Return the demo cluster's Kubernetes objects, in the order in which to create them.
 
-    ``web_labels`` are extra labels for the ``web`` Deployment. ``node-a`` runs only that Deployment, which has opted in
-    to faults, and a DaemonSet.
+    ``web_labels`` are extra labels for the ``web`` Deployment. That Deployment has opted in to faults, and is the only
+    workload on ``node-a`` apart from a DaemonSet.
     """
     return [
         *(_node(name) for name in ("node-a", "node-b", "node-c")),

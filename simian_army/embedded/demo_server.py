@@ -1,4 +1,7 @@
-"""The application in the demo's test pods: a small HTTP server that deliberately stops listening too early."""
+"""The small HTTP server that runs in the demo's test pods.
+
+It has a deliberate flaw for the resilience tests to find: on SIGTERM, it stops accepting connections too early.
+"""
 
 from __future__ import annotations
 

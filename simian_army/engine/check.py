@@ -1,4 +1,4 @@
-"""Step 4, check: decide whether a selected fault is safe to inject.
+"""Decide whether a selected fault is safe to inject. This is step 4 of a monkey's run (see ``engine.py``).
 
 This step reads the target's current state, collects the data that the guards need in a ``Scene``, and calls every
 guard.
@@ -84,7 +84,11 @@ def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
 def _first_applicable(
     context: CheckContext, entry: ConfiguredMonkey, fault: Fault, target: Target
 ) -> tuple[Fault, Sequence[Verdict]]:
-    """Return the first proposed fault that applies to the target's current state, or why none does."""
+    """Try ``fault`` and then its fallbacks (``fault.instead``), and pick the first that applies to the target.
+
+    Return the chosen fault and no verdicts. If none applies, return the first fault and a denial that explains why. A
+    fault without fallbacks is returned unchecked.
+    """
     proposed = [replace(proposal, target=target, slot=fault.slot, instead=()) for proposal in (fault, *fault.instead)]
     if len(proposed) == 1:
         return proposed[0], ()  # the guards and `prepare` check it anyway
@@ -167,8 +171,8 @@ def scopes_of(fault: Fault, reach: Sequence[Target]) -> frozenset[str]:
 def health_of_groups(entry: ConfiguredMonkey, members: Mapping[str, Target], *, floors: bool) -> Mapping[str, Health]:
     """Return the health of each group. If the read fails, every group's health is reported as unknown.
 
-    ``members`` maps each group's name to one of its members. If ``floors`` is True, the result includes the lower
-    limits on each group's size, such as PodDisruptionBudgets.
+    ``members`` maps each group's name to any one of its pods or instances. If ``floors`` is True, the result includes
+    the lower limits on each group's size, such as PodDisruptionBudgets.
     """
     try:
         return entry.survey(list(members.values()), floors=floors)
@@ -181,7 +185,10 @@ def _reach_health(entry: ConfiguredMonkey, reach: Sequence[Target]) -> Mapping[s
 
 
 def _group_health(entry: ConfiguredMonkey, target: Target) -> Health | None:
-    """Return the health of the target's group. If the health cannot be read, the result allows no disruption."""
+    """Return the health of the target's group, or None if the target has no group.
+
+    If the read fails, return an unknown health that makes the guards deny any disruption.
+    """
     if not target.group:
         return None
     try:

@@ -31,7 +31,7 @@ class Findings(Value):
 
 
 def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -> Findings:
-    """Run every read-only monkey on its targets.
+    """Run every read-only monkey against the live platforms, and return the combined findings.
 
     If no read-only monkey is configured, run a default conformity monkey on each platform.
 
@@ -54,7 +54,10 @@ def check_platforms(context: EngineContext, platforms: Mapping[str, Platform]) -
 
 
 def check_manifests(manifests: Sequence[Manifest], monkeys: Sequence[Mapping[str, Any]]) -> Findings:
-    """Check objects from files. ``monkeys`` are the parameters of the configured conformity monkeys, if any."""
+    """Check Kubernetes manifests against the conformity rules.
+
+    ``monkeys`` holds the ``with`` section of each configured conformity monkey. If it is empty, the defaults are used.
+    """
     checked: dict[str, Target] = {}
     findings: dict[tuple[str, str, str], Finding] = {}
     for with_ in monkeys or [{}]:

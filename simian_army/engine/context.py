@@ -43,7 +43,7 @@ class FleetContext:
 
 @dataclass(frozen=True, init=False, eq=False, repr=False, kw_only=True)
 class SelectContext(FleetContext):
-    """The context for selecting targets.
+    """The settings and state that the engine needs to select a run's targets.
 
     ``pacing`` sets how often each group gets a fault, ``due_after`` sets which groups have priority, and ``stages``
     sets how many targets a run may select.

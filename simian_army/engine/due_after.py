@@ -23,7 +23,7 @@ NAMED = 20
 """The maximum number of overdue groups that are listed by name in a ledger event."""
 
 BATCH = 500
-"""How many events are written in one transaction."""
+"""The maximum number of opt-in and opt-out events that are written to the ledger in one transaction."""
 
 FIRST = 50
 """How many proposed faults a run may move to the front of its queue because their groups are overdue.
@@ -87,7 +87,9 @@ class DueAfter(Value):
         return self.fleet is not None or self.monkeys.get(entry) is not None
 
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
-        """Return the candidates' groups that are due for a fault from the monkey named ``entry``.
+        """Return the groups that have gone too long without a fault, among those that ``candidates`` belong to.
+
+        Both the fleet's ``due_after`` interval and that of the monkey named ``entry`` apply.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -138,7 +140,7 @@ class OptInHistory(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def all(self) -> Mapping[str, datetime]:
-        """Return the recorded start of each group's current opt-in. Groups that are not opted in are omitted.
+        """Return when each group last opted in to faults. Groups that are not currently opted in are omitted.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -157,7 +159,7 @@ class OptInHistory(Struct):
         self._write([_event(OPTED_IN, group, known.get(group), event_factory, entry) for group in new])
 
     def forget(self, groups: Collection[str], event_factory: EventFactory, entry: str) -> None:
-        """Record that these groups are no longer opted in to the monkey named ``entry``.
+        """Record that these groups are no longer opted in to faults, as observed by the monkey named ``entry``.
 
         A group is skipped if a different monkey recorded its opt-in, because it may still be opted in to that monkey.
 
@@ -203,7 +205,7 @@ def _event(rule: str, group: str, last: _LastEvent | None, event_factory: EventF
 def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
     by = f" from {monkey}" if monkey else ""
     days = limit / timedelta(days=1)
-    return f"no fault{by} for {days:g} d (the `due_after` limit), although opted in since {since:%Y-%m-%d %H:%M} UTC"
+    return f"no fault{by} for {days:g} d (the `due_after` limit); opted in since {since:%Y-%m-%d %H:%M} UTC"
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:

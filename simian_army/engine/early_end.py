@@ -1,4 +1,7 @@
-"""Reasons to end an active fault before its deadline: a halt, a withdrawn opt-in, or an agent that was suspended."""
+"""Detect when an active fault must end before its deadline.
+
+This happens if faults are halted, if the target is no longer opted in, or if the agent process was paused.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,10 @@ MAX_HALT_UNKNOWN = 30.0
 """If the halt state cannot be read for this many seconds, all active faults are reverted."""
 
 CONFIRM_EVERY = 10.0
-"""Seconds between heartbeats for an active fault. Each calls the fault kind's ``confirm`` to keep the fault going."""
+"""Seconds between calls to a fault kind's ``confirm`` method while its fault is active.
+
+The calls act as a heartbeat: some faults end automatically if the calls stop.
+"""
 
 
 class HaltCheck(Struct):
@@ -51,7 +57,7 @@ class HaltCheck(Struct):
         }
 
     def reason(self, target: Target) -> Reason:
-        """Return the reason to end a fault on this target if a halt applies; otherwise an empty reason."""
+        """Return a ``Reason`` that describes the halt (emergency stop) affecting this target, or ``NO_REASON``."""
         state = self._states.get(target.platform)
         halt = state.halt_for(target.scope) if state else None
         if halt is None:
@@ -82,7 +88,10 @@ def objection_to(
 def has_opted_in(
     context: CheckContext, entry_of_step: Callable[[str, str], ConfiguredMonkey | None], held: HeldFault, other: Target
 ) -> bool:
-    """Return whether the ``opt-in`` guard would allow the same fault on another target."""
+    """Return True if ``other``, such as a pod that calls the fault's target, has also opted in to this fault.
+
+    This runs the ``opt-in`` guard as if ``other`` were the target of ``held``.
+    """
     entry = context.monkeys.get(held.run.entry) or entry_of_step(held.run.entry, held.fault.kind)
     guards = [guard for guard in context.guards if guard.name == "opt-in"]
     if entry is None or not guards:
@@ -92,7 +101,9 @@ def has_opted_in(
 
 
 def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fault) -> Reason:
-    """Run the guards that recheck active faults. Return why the fault must end; empty if it may continue.
+    """Check whether the guards still allow an active fault.
+
+    Return the reason why the fault must end, or ``NO_REASON`` if it may continue.
 
     Raises:
         PlatformError: the platform could not be read.
@@ -144,9 +155,10 @@ def check_consent(open_fault: OpenFault, objection: Callable[[HeldFault], Reason
 
 
 class ConsentCheck(Struct):
-    """Rechecks that active faults are still allowed, and calls the fault kind's ``confirm`` for those that are.
+    """Rechecks that each active fault is still allowed, for example that its target has not opted out.
 
-    ``lock`` protects the state of the active faults.
+    While a fault is allowed, its kind's ``confirm`` method is called as a heartbeat. ``lock`` protects the state of the
+    active faults.
     """
 
     context: CheckContext
@@ -195,7 +207,10 @@ class SleepDetector(Struct):
         self._last = self.clock.monotonic()
 
     def slept(self) -> Reason:
-        """Return a reason to end all active faults if too much time has passed since the last call; otherwise empty."""
+        """Check whether the process was paused, judging by the time since the previous call.
+
+        If it was, return the reason for ending all active faults. Otherwise, return ``NO_REASON``.
+        """
         now, last = self.clock.monotonic(), self._last
         self._last = now
         if now - last < MAX_UNCHECKED:

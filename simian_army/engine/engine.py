@@ -49,7 +49,7 @@ Check: TypeAlias = Callable[[Fault], CheckedFault]
 class InFlight(Struct):
     """The faults that this process is currently injecting.
 
-    Recovery skips them, because it must revert only the faults that a crash left behind.
+    They are tracked so that crash recovery does not mistake them for abandoned faults and revert them.
     """
 
     _keys: set[tuple[str, str]] = field(default_factory=set)
@@ -78,7 +78,7 @@ class InFlight(Struct):
 
 
 class Engine(Value):
-    """Takes each run of a monkey through all steps, from finding targets to injecting and holding faults."""
+    """Runs monkeys. Each run finds and selects targets, checks the guards, and injects the faults that are allowed."""
 
     context: EngineContext
     fault_holder: FaultHolder
@@ -119,7 +119,9 @@ class Engine(Value):
         request: int | None = None,
         on_warnings: ShowWarnings = lambda _target, _warnings: None,
     ) -> Outcome:
-        """Like ``fire``, but only for the target with this user-supplied name.
+        """Run a monkey once against a single target. ``name`` is the target's name as the user typed it.
+
+        The other arguments are the same as for ``fire``.
 
         Raises:
             UsageError: the name is unknown or ambiguous.
@@ -143,7 +145,7 @@ class Engine(Value):
             selection = only_announced(context, entry, selection, entry.announced)
         reports_only = not entry.monkey.needs.faults
         if not record_run(context, run, selection, found.gaps, reports=reports_only):
-            fired_before = f"{entry.name} has already started its run for {run.at.isoformat()}"
+            fired_before = f"{entry.name} has already started the run scheduled for {run.at.isoformat()}"
             return Outcome(run, selection.candidates, selection.want, error=fired_before)
         selected, results = SelectedFaults(selection), list[CheckedFault]()
         check = partial(self.check, entry, found.neighbours)
@@ -195,9 +197,9 @@ class Engine(Value):
     def inject(self, run: Run, checked: CheckedFault, check: Check) -> CheckedFault:
         """Record an allowed fault, inject it and observe its effect. The ``FaultHolder`` reverts it later.
 
-        If the run first measures a steady-state baseline, which takes seconds, ``check`` is then called to rerun the
-        guards. The result can still be a denial, for example if a safety limit has been reached in the meantime or the
-        injection changed nothing.
+        Some runs first spend a few seconds measuring a steady-state baseline. The target may change in that time, so
+        ``check`` is called afterwards to rerun the guards. The fault may still be returned as denied, for example if a
+        safety limit has been reached in the meantime or the injection changed nothing.
         """
         fault = checked.fault
         if why := self._reason_to_stop(run):

@@ -1,6 +1,7 @@
-"""Steps 1 and 2, find and screen: list the targets that match a monkey's selectors, and keep the eligible ones.
+"""List the targets that match a monkey's selectors, and keep those that are eligible for a fault.
 
-An agent performs both steps shortly before a scheduled run.
+These are steps 1 and 2 of a monkey's run (see ``engine.py``). An agent performs both shortly before a scheduled run
+is due.
 """
 
 from __future__ import annotations

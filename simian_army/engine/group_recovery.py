@@ -84,7 +84,10 @@ class PendingResult(Struct):
 
     @property
     def group(self) -> Key:
-        """The platform and the target's group. A target without a group counts as its own group."""
+        """The ``(platform, group name)`` pair that identifies the target's group.
+
+        If the target has no group, its id is used as the name.
+        """
         return self.target.platform, self.target.group or self.target.id
 
     @property
@@ -98,7 +101,7 @@ class GroupRecoveryCheck(Struct):
 
     The fault fails unless the groups are known to have recovered in time. If a group's desired size is unknown, the
     fault is inconclusive instead. Some targets, such as nodes, have no health to check; a reverted fault on such a
-    target passes as soon as the groups in its blast radius have recovered.
+    target passes as soon as the groups that the fault affected have recovered.
 
     - ``write``: writes events to the ledger.
     - ``is_reverting``: returns True while reverts are running. Reverts take priority over health checks.
@@ -136,9 +139,9 @@ class GroupRecoveryCheck(Struct):
         )
 
     def overdue(self, open_fault: OpenFault) -> list[AuditEvent]:
-        """Return a failed outcome if an irreversible fault's group has not recovered in time.
+        """Check whether a group has missed its deadline to recover from an irreversible fault, such as an eviction.
 
-        The outcome is returned only once for each fault.
+        If so, return the JUDGED event that records the failure. It is returned at most once for each fault.
         """
         pending = self._pending_result(open_fault, open_fault.held.until)
         if open_fault.judged or self.context.clock.monotonic() - pending.since <= pending.limit:
@@ -181,12 +184,15 @@ class GroupRecoveryCheck(Struct):
             return sum(run in ("", run_id) for run_id, _ in self._pending.keys() | self._waiting.keys())
 
     def unchecked(self) -> bool:
-        """Return True if any ended fault's groups have never been checked."""
+        """Return True if any fault has ended but is still waiting for its first recovery check."""
         with self._lock:
             return any(not pending.checked for pending in self._pending.values())
 
     def start_check(self) -> bool:
-        """Return True if a check is due and none is running. The caller must then call ``check``."""
+        """Claim the next round of health checks. If this returns True, the caller must call ``check``.
+
+        Return False if no check is due, or if one is already running.
+        """
         now = self.context.clock.monotonic()
         with self._lock:
             is_due = self._waiting or any(now >= pending.next_check for pending in self._pending.values())
@@ -196,9 +202,9 @@ class GroupRecoveryCheck(Struct):
             return True
 
     def check(self) -> None:
-        """Read the health of each group whose check is due, and write the results.
+        """Run the health checks that are due, and record the outcome of each fault that can now be decided.
 
-        Stop early if faults are being reverted.
+        Reverts take priority, so this method stops early if any are in progress.
         """
         results: dict[Key, AuditEvent] = {}
         try:
@@ -216,9 +222,10 @@ class GroupRecoveryCheck(Struct):
             self._checking = False
 
     def release_waiting(self) -> None:
-        """Record the outcomes that were delayed until pods had been listed or had terminated, if that wait is over.
+        """Record any postponed fault outcomes that are now ready.
 
-        After ``close``, no outcome waits for pods. An outcome may still have to wait for steady-state probes.
+        An outcome is postponed until the affected pods have been listed or have terminated, or until ``close`` is
+        called. If the run's steady-state probes have not finished, it is recorded only when they do.
         """
         with self._lock:
             waiting = dict(self._waiting)
@@ -228,13 +235,13 @@ class GroupRecoveryCheck(Struct):
             self._waiting = {key: event for key, event in self._waiting.items() if key not in over}
 
     def close(self) -> None:
-        """Stop checking groups. Faults without an outcome are left to the next process."""
+        """Stop checking for recovery. Any undecided outcomes are left for the next Simian Army process to decide."""
         self._closed = True
 
     def _known(self, results: Sequence[AuditEvent]) -> list[AuditEvent]:
-        """Return the outcome events that can be recorded now.
+        """Return those JUDGED events in ``results`` that are ready to be written to the ledger.
 
-        The rest are stored until the affected pods have been observed and the steady-state probes have finished.
+        The others are postponed until the affected pods have been observed and the steady-state probes have finished.
         """
         waiting = {(event.run, event.target): event for event in results if self.waits_for_pods(event)}
         with self._lock:
@@ -361,7 +368,7 @@ class ResultWriter(Value):
         return self.note(pending, BAD, Reason(code, text), more=result)
 
     def clean(self, pending: PendingResult, health: Health, passed: float) -> AuditEvent:
-        """Return the result of a fault whose groups recovered in time."""
+        """Build the JUDGED event for a fault whose affected groups recovered in time, after ``passed`` seconds."""
         if pending.inconclusive:
             outcome = BAD if pending.inconclusive.code in HARM else INCONCLUSIVE
             return self.note(pending, outcome, pending.inconclusive, passed if health.whole else None)
@@ -372,7 +379,7 @@ class ResultWriter(Value):
         return self.note(pending, CLEAN, Reason(Code.RECOVERED, f"reverted; {recovered}", recovered))
 
     def late(self, pending: PendingResult, detail: str) -> AuditEvent:
-        """Return the result of a fault whose groups did not recover in time."""
+        """Build the JUDGED event for a fault that failed because an affected group did not recover in time."""
         lost = OutcomeData(unrecovered=pending.missing)
         reason = f"did not recover within {pending.limit:g} s; last check: {detail or 'no response yet'}"
         return self.note(pending, BAD, Reason(Code.NOT_RECOVERED, reason), more=lost)
@@ -385,7 +392,10 @@ class ResultWriter(Value):
         passed: float | None = None,
         more: OutcomeData | None = None,
     ) -> AuditEvent:
-        """Return the JUDGED event. ``passed`` is the group's recovery time in seconds, or None if unknown."""
+        """Build the JUDGED event that records a fault's outcome.
+
+        ``passed`` is the number of seconds that the target's group took to recover, or None if unknown.
+        """
         data = OutcomeData(
             outcome=outcome,
             recovered=None if passed is None else round(max(0.0, passed), 1),
@@ -404,7 +414,10 @@ class ResultWriter(Value):
         )
 
     def _of_recovery(self, pending: PendingResult, detail: str, recovered: float | None) -> AuditEvent:
-        """Return the result of an irreversible fault whose group was healthy again after ``recovered`` seconds."""
+        """Build the JUDGED event for an irreversible fault, such as an eviction.
+
+        ``recovered`` is the number of seconds that the target's group took to recover, or None if no recovery was seen.
+        """
         passed = None if recovered is None else float(recovered)
         if passed is None and pending.inconclusive:  # there was nothing to recover from
             return self.note(pending, INCONCLUSIVE, pending.inconclusive)
@@ -416,7 +429,7 @@ class ResultWriter(Value):
 
 
 def _is_settled(health: Health) -> bool:
-    """Return True if a group is healthy, or has no desired size to recover to."""
+    """Return True if there is no recovery to wait for: the group is healthy, or has no desired size to reach."""
     return health.whole is not False and not health.is_uncounted
 
 
@@ -431,7 +444,7 @@ def _end_in_words(phase: Phase, data: EndData) -> str:
 
 
 def _unhealthy_groups(pending: PendingResult, health: Health, reach: Mapping[str, Health]) -> str:
-    """Name the groups that have not recovered, with their health."""
+    """Return a message that describes the health of each group that has not recovered."""
     details = [health.detail] if health.whole is False or not pending.missing else []
     details += [reach[name].detail if name in reach else f"{name}: no response" for name in pending.missing[:MAX_NAMED]]
     more = len(pending.missing) - MAX_NAMED

@@ -32,9 +32,10 @@ DAY = timedelta(days=1)
 
 
 def add_history(context: CheckContext, entry: ConfiguredMonkey, targets: Sequence[Target]) -> list[Target]:
-    """Return the targets with their fault history added to ``Target.facts``, if the monkey's selectors request it.
+    """Return the targets with data from the ledger added to ``Target.facts``.
 
-    If the selectors request the latest resilience test, that is added instead.
+    The monkey's selectors determine what is added: each target's latest resilience test if they request ``LAST_TEST``,
+    or else its past faults if they request ``HISTORY``.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -1,4 +1,6 @@
-"""Step 9, hold: keep each fault in place until it must end, then revert it and check that its group recovers.
+"""Keep each fault in place until it must end, then revert it and check that the target's group recovers.
+
+This is step 9 of a monkey's run (see ``engine.py``).
 
 A reversible fault ends at its deadline, or earlier if the fleet is halted, the target's opt-in is withdrawn, a health
 check fails, a pod crashes, the watchdog is lost, the agent stops, or the platform ends the fault. A fault that cannot
@@ -50,7 +52,7 @@ SLOWER = 5
 """The check interval is multiplied by this factor for faults that take minutes, such as a database failover."""
 
 LAST_CHECK = 1.0
-"""Seconds that the agent waits during shutdown for one health check of the targets that it has just restored."""
+"""How many seconds the agent waits at shutdown for a final health check after it has reverted its faults."""
 
 Pool: TypeAlias = Literal["reverts", "checks", "ledger", "results", "measurements", "pods"]
 POOLS: Mapping[Pool, int] = {"reverts": 8, "checks": 8, "ledger": 1, "results": 1, "measurements": 4, "pods": 4}
@@ -188,7 +190,7 @@ class FaultHolder:
             self._read_pods(held)
 
     def expect_effect(self, held: HeldFault) -> None:
-        """Treat a reversible fault as inconclusive until its effect has been observed."""
+        """Provisionally set a reversible fault's outcome to inconclusive, in case it ends before its effect is seen."""
         with self._lock:
             if (open_fault := self._open.get(held.key)) and self._is_reversible(held):
                 open_fault.inconclusive = Reason(Code.EFFECT_UNSEEN, "the fault ended before its effect was observed")
@@ -211,7 +213,7 @@ class FaultHolder:
         return is_over and not self._is_past_deadline(held, self.context.clock.monotonic())
 
     def note_effect(self, held: HeldFault, evidence: Evidence) -> None:
-        """Record the observation made after the injection. If it shows no effect, the outcome is inconclusive."""
+        """Record whether a newly injected fault had its intended effect. If not, its outcome is inconclusive."""
         with self._lock:
             open_fault = self._open.get(held.key)
             if open_fault is None:
@@ -294,7 +296,7 @@ class FaultHolder:
         return self.held()
 
     def close(self) -> None:
-        """Stop the threads. Faults that are still active are left to the next process."""
+        """Stop the background threads. Faults that are still active are left for the next Simian Army process."""
         self.group_recovery.close()
         self._stop.set()
         if self._thread:
@@ -403,7 +405,7 @@ class FaultHolder:
             self._run("pods", read)
 
     def _write(self, *events: AuditEvent) -> None:
-        """Write events to the ledger, adding to each outcome a report of what happened to the pods."""
+        """Write events to the ledger. Events that record a fault's outcome also get a report on the affected pods."""
         self._outbox.write(*map(self.pods.with_report, events))
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:
@@ -422,7 +424,11 @@ class FaultHolder:
                 open_fault.reverting = False
 
     def _check(self, open_fault: OpenFault) -> None:
-        """Check whether a reversible fault is still allowed, or whether an irreversible fault's group has recovered."""
+        """Run the periodic check of one active fault.
+
+        For a reversible fault, check that it is still allowed and still in effect. For an irreversible one, such as an
+        eviction, check whether the target's group has recovered.
+        """
         reversible = self._is_reversible(open_fault.held)
         try:
             if reversible:

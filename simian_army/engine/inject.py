@@ -1,4 +1,7 @@
-"""Step 7, inject: apply the fault once, and hand it to the fault holder, which reverts it."""
+"""Inject a fault, without retrying, and hand it to the ``FaultHolder``, which reverts it later.
+
+This is step 7 of a monkey's run (see ``engine.py``).
+"""
 
 from __future__ import annotations
 

@@ -26,11 +26,11 @@ class AwsRegion(Protocol):
 
 
 class AwsPort(Protocol):
-    """Reads and changes individual targets.
+    """The interface for reading and modifying AWS resources, such as EC2 instances.
 
-    Every request has a time limit, and changes are sent only once. Any method may raise Forbidden, Gone or
-    PlatformError. Changes may also raise Refused (stop or termination protection, a rate limit, an incompatible state)
-    or Unknown (no response).
+    Every request has a timeout, and writes are never retried. Any method may raise Forbidden, Gone or PlatformError. A
+    write may also raise Unknown if there is no response, or Refused if AWS rejects it because of stop or termination
+    protection, a rate limit or the resource's state.
     """
 
     def get(self, target: Target) -> dict[str, Any] | None:
@@ -112,7 +112,10 @@ class AwsPort(Protocol):
         ...
 
     def can_schedule_start(self) -> bool:
-        """Return True if the configuration lets AWS start an instance on a schedule, as a fallback for the agent."""
+        """Return True if the configuration allows creating an AWS schedule that restarts a stopped instance.
+
+        The schedule is a safety net in case the agent fails to restart the instance itself.
+        """
         ...
 
     def schedule_start(self, target: Target, mark: Mark) -> None:
@@ -120,21 +123,21 @@ class AwsPort(Protocol):
         ...
 
     def cancel_start(self, target: Target, mark: Mark) -> bool:
-        """Delete the AWS schedule that would start the instance. Return False if there was no such schedule."""
+        """Cancel the instance's scheduled restart (see ``schedule_start``). Return False if none was scheduled."""
         ...
 
     def describe_marks(self, obj: Json) -> str:
-        """Describe the fault marks in an object's tags, including marks that other fleets wrote.
+        """Describe the marks (tags that record an active fault) on a resource, including those from other fleets.
 
         ``obj`` is a result of ``get``. Return an empty string if it has no marks.
         """
         ...
 
     def has_mark(self, obj: Json, mark: Mark) -> bool:
-        """Return True if an object returned by ``get`` has any of this mark's tags.
+        """Return True if a resource has any of the tags that store this fault's mark. ``obj`` is a result of ``get``.
 
-        AWS tags are eventually consistent, so a new mark may not be visible yet. An object that shows no marks is
-        therefore treated as having this mark if this process wrote it.
+        AWS tags are eventually consistent, so new tags may not be visible yet. The result is therefore also True if
+        this process wrote the mark and the resource shows no marks at all.
         """
         ...
 

@@ -22,10 +22,12 @@ from simian_army.core.values import Value
 
 
 class KubernetesPort(Protocol):
-    """Reads and changes individual objects. A change applies only to the object with the target's uid.
+    """The interface for reading and modifying individual Kubernetes objects.
 
-    Any method may raise Forbidden, Gone, Conflict or PlatformError. Changes may also raise Refused (a
-    PodDisruptionBudget or the server's rate limit) or Unknown (no response).
+    Writes check the target's uid, so they never affect a recreated object with the same name.
+
+    Any method may raise Forbidden, Gone, Conflict or PlatformError. A write may also raise Refused if a
+    PodDisruptionBudget or the server's rate limit blocks it, or Unknown if there is no response.
     """
 
     def get(self, target: Target) -> dict[str, Any] | None:
@@ -59,7 +61,7 @@ class KubernetesPort(Protocol):
         ...
 
     def mark(self, obj: Json, mark: Mark) -> list[Json]:
-        """Return the JSON Patch that adds a fault's mark to a freshly read object.
+        """Return the JSON Patch that adds a fault's mark (a label and annotations) to an object that was just read.
 
         The patch fails if the object has changed since it was read, for example because another mark was added.
         """
@@ -199,7 +201,10 @@ class KubernetesProxyPodPort(KubernetesCreatePort, KubernetesBatchPort, Kubernet
         ...
 
     def inside_addresses(self) -> Sequence[str]:
-        """Return the addresses and networks of the API server, the nodes, their pods, and Simian Army itself."""
+        """Return the IP addresses and networks that count as internal to the cluster.
+
+        They cover the API server, the nodes, the pods and Simian Army itself.
+        """
         ...
 
     def proxy_pod_settings(self) -> ProxyPodSettings:
@@ -236,7 +241,7 @@ class KubernetesResiliencePort(KubernetesCreatePort, KubernetesServicePort, Prot
         ...
 
     def pod_reads(self) -> PodReadPort:
-        """Return the port for reading a pod's log, Events and changes."""
+        """Return a client that reads a pod's log and Events, and watches the pod for changes."""
         ...
 
     def resilience_settings(self) -> ResilienceSettings:
@@ -268,7 +273,7 @@ class KubernetesExecPort(KubernetesPort, Protocol):
     """A Kubernetes port that can also run commands in containers, if the configuration allows it."""
 
     def check_exec_enabled(self) -> None:
-        """Check that the configuration allows running commands.
+        """Check that the configuration allows faults to run commands in containers.
 
         Raises:
             Refused: running commands is not allowed.

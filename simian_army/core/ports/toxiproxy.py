@@ -29,10 +29,10 @@ class Removal(Value):
 
 
 class ToxiproxyPort(Protocol):
-    """Reads proxies, and adds and removes our toxics (one or more per fault). Every change is verified.
+    """The interface for reading toxiproxy proxies, and for adding and removing toxics (effects such as latency).
 
-    Every request has a time limit. Any method may raise Gone or PlatformError. Changes may also raise Refused or
-    Unknown.
+    Each fault adds one or more toxics. Every request has a timeout, and every write is verified. Any method may raise
+    Gone or PlatformError. Writes may also raise Refused or Unknown.
     """
 
     def get(self, target: Target) -> dict[str, Any] | None:
@@ -50,7 +50,9 @@ class ToxiproxyPort(Protocol):
         ...
 
     def add(self, target: Target, mark: Mark, toxic: Json) -> None:
-        """Add a toxic (``type``, ``stream``, ``toxicity``, ``attributes``), named after the mark.
+        """Add a toxic to the target proxy, under a name that is derived from the fault's ``mark``.
+
+        ``toxic`` has the keys ``type``, ``stream``, ``toxicity`` and ``attributes``.
 
         Raises:
             Refused: the proxy already has one of our toxics, from any run, or the arguments are invalid.
@@ -138,7 +140,7 @@ DEFAULT_LATENCY = 200
 
 
 def check_toxics(fault: Fault) -> None:
-    """Check that a fault's parameters are compatible. ``read_params`` has already validated each one.
+    """Check that a fault's parameters can be used together. ``read_params`` has already checked them individually.
 
     Raises:
         Refused: the parameters conflict, or the fault would break more connections than its ``toxicity`` specifies.
@@ -153,7 +155,7 @@ def check_toxics(fault: Fault) -> None:
 
 
 def toxic_warnings(fault: Fault) -> Iterator[str]:
-    """Yield warnings about the side effects of valid parameters."""
+    """Yield a warning if the fault's parameters are valid but have a side effect that the user may not expect."""
     if fault.params.get("timeout") is not None and _is_share(fault):
         yield (
             "when a `timeout` toxic is removed, toxiproxy closes all connections, even unaffected ones; to stall "
@@ -277,7 +279,7 @@ def _attributes(kind: str, attributes: object) -> dict[str, int]:
 
 
 def _value(name: str, value: object, param: str) -> Any:
-    """Validate a toxic's value against the corresponding fault parameter, and return it."""
+    """Validate one field of a toxic, using the limits of the fault parameter named ``param``. Return the value."""
     if param in MICROSECONDS and isinstance(value, int):
         value //= MICROSECONDS[param]
     try:

@@ -81,7 +81,10 @@ class Addition:
     service: ClassVar[str]
 
     def answer(self, request: AwsRequest) -> HttpAnswer:
-        """Handle a request with the method for its action, or forward it if there is none."""
+        """Dispatch a request to the method named after its API action, such as ``stop_task`` for ``StopTask``.
+
+        If there is no such method, forward the request to the next handler.
+        """
         method = getattr(self, xform_name(request.action), None) if request.service == self.service else None
         try:
             return write_answer(request, method(request)) if method else request.pass_on()
@@ -90,7 +93,7 @@ class Addition:
 
 
 def read_request(environ: Mapping[str, Any], body: bytes, pass_on: Callable[[], HttpAnswer]) -> AwsRequest:
-    """Parse a request. Its action is empty if it is not an AWS request."""
+    """Parse a WSGI request into an ``AwsRequest``. If it is not an AWS API call, the result's ``action`` is empty."""
     scope = [*environ.get("HTTP_AUTHORIZATION", "").split(",")[0].split("/"), "", "", ""]
     region, service = scope[2:4]
     params: Body = dict(parse_qsl(body.decode(errors="replace")))

@@ -15,16 +15,23 @@ _ID_TAGS = {
 
 
 class PageSizes(Addition):
-    """Rejects a page size that is out of range, or that is combined with the names or IDs of resources."""
+    """Validates the page size of list requests, as AWS does.
+
+    A request is rejected if its page size is out of range, or if it sets a page size and also asks for specific
+    resources by name or ID.
+    """
 
     def answer(self, request: AwsRequest) -> HttpAnswer:
-        """Return the error that AWS would return, or else forward the request."""
+        """Return an AWS error if the request's page size is invalid. Otherwise, forward it to the next handler."""
         error = _page_size_error(request)
         return write_error(request, error) if error else request.pass_on()
 
 
 class ManagedResources(Addition):
-    """Omits the IDs in ``hidden`` from EC2's lists, unless the request sets ``IncludeManagedResources``."""
+    """Simulates how EC2 hides AWS-managed resources from ``Describe*`` responses.
+
+    The resources whose IDs are in ``hidden`` are listed only if the request sets ``IncludeManagedResources``.
+    """
 
     service: ClassVar[str] = "ec2"
 
@@ -32,7 +39,10 @@ class ManagedResources(Addition):
         self.hidden: set[str] = set()
 
     def answer(self, request: AwsRequest) -> HttpAnswer:
-        """Remove the hidden resources from moto's response."""
+        """Forward the request to moto, and remove the resources in ``self.hidden`` from the response.
+
+        Nothing is removed if the request sets ``IncludeManagedResources``.
+        """
         response, tag = request.pass_on(), _ID_TAGS.get(request.action)
         if not (self.hidden and tag) or request.params.get("IncludeManagedResources") == "true":
             return response

@@ -137,7 +137,7 @@ class TargetHealth(Addition):
 
 
 class ImpairmentPolicies(Addition):
-    """Tracks whether each Auto Scaling Group has zonal shift ``enabled``."""
+    """Stores whether zonal shift is enabled for each Auto Scaling Group, because moto does not store this setting."""
 
     service: ClassVar[str] = "autoscaling"
 
@@ -145,7 +145,7 @@ class ImpairmentPolicies(Addition):
         self.enabled: dict[str, bool] = {}
 
     def answer(self, request: AwsRequest) -> HttpAnswer:
-        """Handle a request, and record the zonal shift policy if the request sets one.
+        """Handle a request. If it enables or disables zonal shift for an Auto Scaling Group, remember that policy.
 
         Until a policy has been set, all requests are forwarded directly to moto.
         """

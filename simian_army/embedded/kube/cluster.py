@@ -60,9 +60,9 @@ AT_ONCE = WriteOptions(grace=0)
 
 
 class Cluster:
-    """The embedded cluster's objects and resource types.
+    """Holds the embedded cluster's state, with methods to create, read, update and delete its objects.
 
-    Every method is atomic. ``random`` generates names and uids.
+    Every method is atomic. ``random`` is used to generate names and uids.
     """
 
     def __init__(self, clock: Clock, random: Random) -> None:
@@ -120,7 +120,9 @@ class Cluster:
         options: WriteOptions = DEFAULT,
         sub: str = "",
     ) -> Json:
-        """Replace an object with the result of ``change``. Its status changes only if ``sub`` is ``status``.
+        """Replace an object with ``change(old_object)``, and return the result.
+
+        ``sub`` is the subresource being updated. The object's status can be changed only through ``status``.
 
         Raises:
             ApiError: 404, 409, 422.

@@ -133,7 +133,9 @@ ANY = frozenset({"", "*/*", "application/*", "application/json"})
 
 
 def form(accept: str) -> str:
-    """Return the first supported format in an Accept header: ``whole``, ``Table`` or a PartialObjectMetadata kind.
+    """Return the first response format in an Accept header that this server supports.
+
+    The result is ``whole`` (full objects), ``Table``, ``PartialObjectMetadata`` or ``PartialObjectMetadataList``.
 
     Raises:
         ApiError: 406 if none of the formats is supported.

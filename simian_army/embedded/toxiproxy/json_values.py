@@ -57,7 +57,7 @@ def object_of(value: Any, what: str) -> Json:
 
 
 def text(members: Mapping[str, Any], name: str, default: str = "") -> str:
-    """Return the string member called ``name``.
+    """Read the string field ``name`` from a JSON object. Return ``default`` if it is missing or null.
 
     Raises:
         ApiError: the value is not a string.
@@ -66,7 +66,7 @@ def text(members: Mapping[str, Any], name: str, default: str = "") -> str:
 
 
 def flag(members: Mapping[str, Any], name: str, *, default: bool) -> bool:
-    """Return the boolean member called ``name``.
+    """Read the boolean field ``name`` from a JSON object. Return ``default`` if it is missing or null.
 
     Raises:
         ApiError: the value is not a boolean.
@@ -75,7 +75,7 @@ def flag(members: Mapping[str, Any], name: str, *, default: bool) -> bool:
 
 
 def _member(members: Mapping[str, Any], name: str, default: T, expected: str) -> T:
-    """Return the member called ``name``, which must have the same type as ``default``."""
+    """Read a field from a JSON object, checking that it has the same type as ``default``."""
     value = members.get(name)
     if value is None:
         return default
@@ -85,7 +85,7 @@ def _member(members: Mapping[str, Any], name: str, default: T, expected: str) ->
 
 
 def integer(members: Mapping[str, Any], name: str, default: int = 0) -> int:
-    """Return the 64-bit integer member called ``name``.
+    """Read the integer field ``name`` from a JSON object. Return ``default`` if it is missing or null.
 
     Raises:
         ApiError: the value is not a 64-bit integer.

@@ -24,7 +24,7 @@ _MS = 1000
 class _Chunk:
     """The bytes from one socket read.
 
-    ``since`` is a time on the event loop's clock. The next toxic that delays the chunk counts from that time.
+    ``since`` is the event loop time from which the chunk's next delay is measured.
     """
 
     data: bytes

@@ -1,4 +1,4 @@
-"""The toxics of the embedded toxiproxy, and how requests create and change them."""
+"""Create and update the embedded toxiproxy's toxics (network effects such as latency) from API requests."""
 
 from __future__ import annotations
 

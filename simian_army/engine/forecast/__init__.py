@@ -1,1 +1,1 @@
-"""Forecast runs by taking them through the engine's steps up to the injection, without changing anything."""
+"""Predict what future runs will do, by selecting targets and checking guards without injecting any faults."""

@@ -1,7 +1,7 @@
 """Estimate how often each group gets a fault.
 
-Two figures are calculated: the number of faults in the forecast, and the average to expect regardless of the random
-seed.
+Each group gets two figures: its number of faults in this forecast, which depends on the random seed, and its expected
+weekly average, which does not.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ WEEK = timedelta(days=7)
 
 
 class Frequency(Value):
-    """How often a group gets faults: ``planned`` is the count in the forecast, and ``expected`` the weekly average."""
+    """How often a group gets faults.
+
+    ``planned`` is its number of faults in this forecast, and ``expected`` is its average number of faults per week.
+    """
 
     planned: int
     expected: float
@@ -31,7 +34,8 @@ class Frequency(Value):
 class FrequencyEstimate(Struct):
     """Estimates how often each group gets a fault, from the forecasts of many runs.
 
-    Runs pick their targets at random, so each forecast fault is shared among everything that could have been picked:
+    Runs pick their targets at random, so each predicted fault is split into fractional shares, which are credited to
+    all the candidates that could have been picked:
 
     - By default, every eligible target gets an equal share.
     - If the monkey selects one target per group, every group gets an equal share.
@@ -66,8 +70,8 @@ class FrequencyEstimate(Struct):
     def add_refused(self, checked_fault: CheckedFault) -> None:
         """Record a denied fault. If the denial is permanent, the target's group is left out of the estimate.
 
-        A denial is temporary if its guard is listed in ``self.temporary``. The exception is a denial whose
-        ``fix.change`` is ``"other"``: the user has to act first, for example by adding replicas.
+        A denial is permanent if its guard is not listed in ``self.temporary``, or if it needs a manual fix such as
+        adding replicas (``fix.change == "other"``).
         """
         self._tried.add(group_label(checked_fault.fault.target))
         for verdict in denials(checked_fault.verdicts):
@@ -76,7 +80,7 @@ class FrequencyEstimate(Struct):
 
     @property
     def tried(self) -> Collection[str]:
-        """The groups in which at least one run selected a target."""
+        """The groups that the forecast has selected for a fault at least once, whether or not it was allowed."""
         return self._tried | self._planned.keys()
 
     def over(self, days: timedelta) -> Mapping[str, Frequency]:

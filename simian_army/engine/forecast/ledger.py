@@ -26,7 +26,7 @@ class SimulatedFault(Struct):
 
     - ``ends``: when the fault ends.
     - ``judged``: when the target's group is assumed to have recovered.
-    - ``hides``: True if the target is left out of target listings while the fault is active.
+    - ``hides``: True if searches for targets would not find this target while the fault is active.
     - ``known``: True once the fault's outcome has been recorded in the simulated ledger.
     """
 
@@ -75,7 +75,7 @@ class SimulatedLedger(Struct):
 
     @property
     def hidden(self) -> frozenset[str]:
-        """Return the ids of the targets that an active fault currently hides from target listings."""
+        """The ids of the targets that a search would not find, because they are not listed while a fault is active."""
         return frozenset(fault.attempt.target for fault in self._open if fault.hides and fault.attempt.open)
 
     def holder(self, target: str) -> str:
@@ -86,7 +86,7 @@ class SimulatedLedger(Struct):
     def advance(self, now: datetime) -> None:
         """Advance the simulation to ``now``.
 
-        Faults that have expired are reverted. Each is recorded as passed once its group has recovered.
+        Faults that have expired are treated as reverted, and are recorded as passed after the assumed recovery time.
         """
         self.now = now
         for fault in self._open:
@@ -142,7 +142,7 @@ class SimulatedLedger(Struct):
         return self.real.halted()
 
     def last_seq(self) -> int:
-        """Return the number of the newest real or simulated event."""
+        """Return the sequence number of the latest event, whether real or simulated."""
         return self._seq
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
@@ -155,7 +155,10 @@ class SimulatedLedger(Struct):
         return [*real, *earlier, *(event for event in simulated if event.run in runs)]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Look up the monkey's last failed fault in the real ledger. Simulated faults never fail."""
+        """Return a ledger row number at or after the monkey's latest failed outcome, or 0 if it has none.
+
+        Only the real ledger is queried, because simulated faults always pass.
+        """
         return self.real.last_bad_outcome(entry)
 
     def with_key(self, beginning: str, *, after: int = 0) -> Sequence[AuditEvent]:
@@ -181,7 +184,10 @@ def _event(attempt: Attempt, phase: Phase, payload: EventData) -> AuditEvent:
 
 
 def _deadline(event: AuditEvent, now: datetime) -> datetime:
-    """Return when an active fault ends: at its deadline if it has a duration, otherwise within a minute."""
+    """Return when the forecast assumes that an active fault will end.
+
+    This is the fault's deadline, or one minute from ``now`` for a fault with no duration, such as a pod deletion.
+    """
     intent = IntentData.from_json(event.data, strict=True)
     try:
         held, ends = intent.hold > 0, intent.deadline

@@ -1,4 +1,4 @@
-"""Forecast one future run by taking it through the engine's steps up to the injection."""
+"""Predict what one future run will do, by selecting targets and checking guards without injecting any faults."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Forecast:
 
     - ``faults``: the faults that would be injected. ``refused``: those that would be denied.
     - ``due``: the groups that have priority because they have gone too long without a fault.
-    - ``exposure``: how many targets the monkey may select at its current stage.
+    - ``exposure``: how many targets the monkey may select at the current stage of its gradual ramp-up.
     - ``rates``: each group's average number of faults per run; None if faults are spread evenly over all targets.
     - ``exact``: False if an earlier fault would replace a target, such as a pod, so the real run may pick differently.
     - ``reports_only``: True if the monkey is read-only.
@@ -59,7 +59,11 @@ class Forecast:
 
 
 class ScreenedCandidates(NamedTuple):
-    """The result of screening. ``candidates`` has the eligible targets; ``neighbours`` indexes all targets found."""
+    """A monkey's targets after they have been checked for eligibility.
+
+    ``candidates`` says which targets are eligible for a fault. ``neighbours`` indexes all targets, eligible or not, so
+    that guards can look up the rest of a target's group.
+    """
 
     candidates: Candidates
     neighbours: Neighbours
@@ -131,9 +135,9 @@ def forecast_screened(
 
 @dataclass(slots=True)
 class Screening:
-    """Determines which of one monkey's targets are eligible, at each of several successive times.
+    """Tracks which of a monkey's targets are eligible for a fault as the simulated time advances.
 
-    A target is screened again only if a guard's verdict on it may change over time.
+    A target is rechecked only if its eligibility can change over time.
     """
 
     entry: ConfiguredMonkey
@@ -152,7 +156,10 @@ class Screening:
         self._neighbours = Neighbours.of(self._candidates)
 
     def at(self, context: EngineContext, hidden: frozenset[str]) -> ScreenedCandidates:
-        """Return the targets that are eligible at the time on the context's clock, excluding the ``hidden`` ones."""
+        """Return the targets that are eligible for a fault at the simulated time, which ``context.clock`` provides.
+
+        Targets whose ids are in ``hidden`` are left out.
+        """
         if self._changing:
             self._screen(context)
         gone = hidden & self.ids

@@ -15,16 +15,20 @@ from simian_army.core.protocols import BlastRadius, FaultKind, Platform
 from simian_army.core.values import Value, replace
 
 READS = 2000
-"""The maximum number of targets that a forecast reads individually. For the rest, it relies on the list response."""
+"""The maximum number of targets that a forecast fetches individually to get their full state.
+
+For any further targets, it uses only the data that it received when listing them.
+"""
 
 Answer = TypeVar("Answer")
 
 
 class CachedPlatform(Struct):
-    """Wraps ``platform`` and caches its responses. At most ``most`` targets are read in full.
+    """Wraps a platform and caches its responses for a forecast.
 
-    ``affected`` maps each group to the ids of its targets with an active fault. These targets count as ready, because
-    their faults will have ended by the time of the simulated run.
+    ``most`` limits how many targets are fetched individually. ``affected`` holds the ids of the targets that currently
+    have a fault, by group. They are reported as ready, because their faults will have ended by the time of the
+    simulated run.
     """
 
     platform: Platform
@@ -95,10 +99,10 @@ class CachedPlatform(Struct):
 
 
 class PreparedFault(Value):
-    """Wraps a fault ``kind`` so that each target is prepared only once.
+    """Wraps a fault kind for a forecast, and caches the result of its ``prepare`` method for each target.
 
-    ``held`` contains the ids of the targets with an active fault. These targets are not prepared, because their state
-    after the fault is not known yet.
+    ``held`` contains the ids of the targets that currently have a fault. ``prepare`` is not called for them, because it
+    is not yet known what state they will be in once that fault ends.
     """
 
     kind: FaultKind

@@ -49,7 +49,7 @@ class PaceCheck(Value):
 
 
 class EmptyModeCheck(Value):
-    """Deny faults while the monkey's `mode` selects nothing, such as 10% of 6 pods.
+    """Deny scheduled faults if the monkey's ``mode`` setting rounds down to zero targets, as 10% of 6 pods does.
 
     An immediate manual run is still allowed, because the user can choose the target with `--target`.
     """
@@ -59,14 +59,17 @@ class EmptyModeCheck(Value):
     eligible: int
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny future scheduled runs, but allow a manual run now."""
+        """Deny the fault in future scheduled runs, which would select no target.
+
+        Allow it at the current time, because a manual run can name its target.
+        """
         by_hand = scene.now <= self.now
-        suffix = "; you can still run it manually with --target" if by_hand else ", as percentages are rounded down"
+        suffix = "; you can still run the monkey with --target" if by_hand else ", as percentages are rounded down"
         return Verdict(self.name, by_hand, f"the monkey's mode selects 0 of {self.eligible} eligible targets{suffix}")
 
 
 class DryRunCheck(Value):
-    """Deny faults in a dry run.
+    """Deny faults in dry-run mode, so that ``simian why`` reports that mode as a reason why nothing is injected.
 
     ``monkey`` is the name of the monkey that is in dry-run mode, or empty if the whole fleet is. ``also`` describes
     any other setting that must be changed before real faults can be injected.
@@ -77,7 +80,7 @@ class DryRunCheck(Value):
     also: str = ""
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny in a dry run, and name the setting that enables real faults."""
+        """Deny the fault if this is a dry run, and suggest the configuration change that enables real faults."""
         if not scene.dry_run:
             return Verdict(self.name, allowed=True, reason="this is not a dry run")
         subject = "the fleet"
@@ -87,10 +90,10 @@ class DryRunCheck(Value):
         )
         if self.monkey:
             subject = f"monkey {self.monkey}"
-            change = f"set `dry_run: false` for {subject}; that monkey then injects real faults"
+            change = f"set `dry_run: false` for {subject} to let it inject real faults"
         if self.also:
             change = f"{self.also}; then {change}"
-        reason = f"dry run: {subject} plans, checks every guard and logs the result, but changes nothing"
+        reason = f"dry run: {subject} selects targets, checks every guard and logs the result, but injects nothing"
         return Verdict(self.name, allowed=False, reason=reason, fix=Fix("setting", change, "dry_run"))
 
 

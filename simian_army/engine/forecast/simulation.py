@@ -35,7 +35,7 @@ FIRES = 20_000
 
 
 class FireList(Value):
-    """The scheduled run times of all monkeys after ``start`` and before ``until``."""
+    """Lists the times between ``start`` and ``until`` (both exclusive) at which monkeys are scheduled to run."""
 
     upcoming: Callable[[str, datetime], Iterator[datetime]]
     start: datetime
@@ -69,8 +69,9 @@ class HeldTargetGuard(Value):
 class CachedGuard(Value):
     """Wraps a guard that needs the target's full state, for use in a forecast.
 
-    A forecast reads only a limited number of targets. Faults on any further targets are allowed without calling the
-    guard. If ``once`` is True, the guard's verdict is cached for each monkey and target.
+    A forecast limits how many targets it fetches. If a target cannot be fetched because of that limit, the guard is
+    skipped and the fault is assumed to be allowed. If ``once`` is True, the guard's verdict is cached for each monkey
+    and target.
     """
 
     guard: Guard
@@ -89,7 +90,7 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            reason = "not checked: the forecast reached its limit on the number of targets to read"
+            reason = "not checked: the forecast has already read the maximum number of targets"
             return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)
@@ -97,7 +98,7 @@ class CachedGuard(Value):
 
 
 class CachedHalts(Struct):
-    """A snapshot of the current halts. Each halt is read only once."""
+    """Caches the current halts (emergency stops), so that a forecast does not reread them for every simulated run."""
 
     halts: HaltSwitch
     _states: dict[tuple[str, Collection[str]], HaltState] = field(default_factory=dict)
@@ -122,9 +123,9 @@ class CachedHalts(Struct):
 class Simulation(Struct):
     """Simulates several days of scheduled runs in chronological order, without writing anything.
 
-    It assumes that the targets stay as they are and that every fault passes. Each run takes into account the faults
-    that earlier runs would inject. ``inexact`` names the monkeys whose forecasts are only approximate, because earlier
-    faults would replace some of their targets.
+    It assumes that the targets do not change, and that they recover from every fault. Each run takes into account the
+    faults that earlier runs would inject. ``inexact`` names the monkeys whose forecasts are only approximate, because
+    earlier faults would replace some of their targets.
     """
 
     context: EngineContext
@@ -154,9 +155,9 @@ class Simulation(Struct):
         )
 
     def fires(self, days: FireList) -> Iterator[Forecast]:
-        """Forecast the runs of the simulated days, at most ``FIRES`` of them.
+        """Yield a forecast for each run that is scheduled in ``days``, up to a limit of ``FIRES`` runs.
 
-        Simultaneous runs follow the order of the monkeys in the configuration.
+        Runs that are scheduled for the same time are simulated in the order in which their monkeys are configured.
 
         Raises:
             PlatformError: a platform could not be read.
@@ -166,9 +167,9 @@ class Simulation(Struct):
             yield self.fire(name, at)
 
     def fire(self, name: str, at: datetime) -> Forecast:
-        """Forecast one run, which must not be earlier than the previous run.
+        """Simulate the named monkey's run at the time ``at``, and return its forecast.
 
-        Later runs take its faults into account.
+        Call this in chronological order, because each run takes the faults of earlier runs into account.
         """
         self.simulated_ledger.advance(at)
         entry, context = self.entries[name], replace(self.context, clock=FrozenClock(at))
@@ -183,9 +184,9 @@ class Simulation(Struct):
         return replace(forecast, exact=is_exact and were_read)
 
     def check_others(self, tried: Collection[str], at: datetime) -> Iterator[CheckedFault]:
-        """Run the guards on the eligible groups that no simulated run selected, using one member of each.
+        """Check whether the guards would allow a fault in the eligible groups that no simulated run happened to pick.
 
-        ``tried`` names the groups to skip because they were already checked.
+        One target is checked per group. The groups in ``tried`` have already been checked, and are skipped.
         """
         seen, context = set(tried), replace(self.context, clock=FrozenClock(at))
         for name, entry in self.entries.items():

@@ -31,7 +31,7 @@ from simian_army.engine.select import new_run
 from simian_army.scheduler.monkeys import Monkeys
 
 IDENTITY = "identity"
-"""The only guard whose verdict depends on whether this is a dry run."""
+"""The name of the ``identity`` guard, which is the only guard that can decide differently in a dry run."""
 
 FIRES = 3
 """The number of upcoming runs that `simian why` reports for each monkey."""
@@ -41,9 +41,10 @@ GROUPS = 10
 
 
 class LaterAnswer(Value):
-    """The guards' verdicts for a future run.
+    """Whether the guards would allow a fault in the future run that is scheduled for ``at``.
 
-    ``changed`` contains the verdicts that differ from the current ones, and ``denied`` contains all denials.
+    ``changed`` holds the verdicts of the guards that would decide differently than they do now, and ``denied`` holds
+    all denials.
     """
 
     at: datetime
@@ -97,7 +98,7 @@ class PlaceAnswer(Value):
 
 
 class UpcomingFires(Value):
-    """When each monkey runs next.
+    """The monkeys' schedules. ``upcoming(name, start)`` yields a monkey's run times after ``start``.
 
     ``after_rollouts`` names the monkeys that are triggered by rollouts. Such a run always selects at least one target
     from the workload that was rolled out.
@@ -249,7 +250,10 @@ class WhyReport:
         return mode_checks(entry, [target, *others], target, now)
 
     def _later(self, current: CurrentAnswer, simulated_ledger: SimulatedLedger) -> Iterator[LaterAnswer]:
-        """Yield the verdicts for the next runs, assuming that active faults end and that only the time changes."""
+        """Yield the guards' verdicts on the same fault for each of the monkey's next runs.
+
+        This assumes that active faults end on schedule and that nothing else changes in the meantime.
+        """
         for at in self._next_runs(current.entry):
             simulated_ledger.advance(at)
             recent = simulated_ledger.attempts(history_start(self.context, at))
@@ -261,7 +265,7 @@ class WhyReport:
 
 
 class Advice(Value):
-    """When a target can next get a fault, or what must change first.
+    """Tells the user when a fault on a target will next be allowed, or what to change in order to allow it.
 
     ``at`` is the time of the next run in which the fault would be allowed. If ``at`` is None, ``changes``
     lists the required fixes in order.
@@ -272,7 +276,7 @@ class Advice(Value):
 
 
 def advice(answer: MonkeyAnswer, commands: CommandBuilder) -> Advice:
-    """Return when a target can get a fault, or what must change first."""
+    """Return the time of the next run that would allow the fault or, if there is none, the changes needed."""
     if answer.target is None:
         return Advice(None, ())
     possible = next((later for later in answer.later if later.allowed), None)
@@ -292,7 +296,10 @@ def why_report(context: EngineContext, monkeys: Monkeys) -> WhyReport:
 
 
 def _prepare(context: EngineContext, fault: Fault) -> tuple[list[Verdict], Sequence[str]]:
-    """Return a denial if the fault does not apply to this target, or else the fault's warnings. Changes nothing."""
+    """Call the fault kind's read-only ``prepare`` method, and return ``(denials, warnings)``.
+
+    If the fault cannot be applied to its target, there is one denial and there are no warnings.
+    """
     kind = context.kinds[fault.kind]
     try:
         prepared = replace(fault, undo=kind.prepare(fault))
@@ -312,7 +319,7 @@ def why(context: EngineContext, entries: Mapping[str, ConfiguredMonkey], name: s
 
 
 def _find_representative(target: Target, found: Sequence[Target]) -> Target | None:
-    """Look up the target in ``found``, falling back to the first member of its group.
+    """Return the entry for ``target`` in ``found``, or else the first target (by name) from the same group.
 
     Return None if ``found`` has neither.
     """

@@ -244,9 +244,9 @@ def _replicaset(owner: Json, name: str, template_hash: str, size: int, revision:
 
 
 def _revised(obj: Json, pods: list[Json], revision: str) -> Json:
-    """Return a StatefulSet with its status updated.
+    """Return a copy of a StatefulSet with its status recomputed from ``pods``.
 
-    ``currentRevision`` changes once all pods have the new revision.
+    ``currentRevision`` is set to ``revision`` only when all pods have been updated to that revision.
     """
     new = sum(labels_of(pod).get(REVISION) == revision for pod in pods)
     updated = _status(obj, len(pods), sum(map(ready, pods)), currentReplicas=len(pods), updatedReplicas=new)
