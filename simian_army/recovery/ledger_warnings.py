@@ -80,9 +80,10 @@ class WarningWriter(Struct):
         self._unreadable.pop(subject, None)
 
     def targets_listed(self) -> None:
-        """Invalidate the cached set of recently changed targets, for which warnings are suppressed.
+        """Notify the writer that a scan has just listed the targets.
 
-        Call this after listing targets, so that changes made during the listing are taken into account.
+        Warnings about recently changed targets are suppressed. This clears the cached set of those targets, so that
+        changes made during the listing are taken into account.
         """
         self._recently_changed = None
 

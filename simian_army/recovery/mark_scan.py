@@ -1,6 +1,7 @@
-"""Find and revert leftover faults by scanning targets for marks, the signed records that active faults leave.
+"""Find and revert leftover faults by scanning targets for marks.
 
-A mark with an invalid signature causes a warning instead.
+A mark is a signed record, such as an annotation or tag, that an active fault leaves on its target. If a mark's
+signature is invalid, the scan writes a warning and does not revert that fault.
 """
 
 from __future__ import annotations
@@ -90,11 +91,11 @@ class MarkScan(Value):
         if history.status is FaultStatus.REVERTED:
             self.orphans.warnings.write(_replayed(target, mark, run))
             return False
-        why = f"the target has a fault mark from run {mark.run}, but that run is not in the ledger"
+        why = f"the target is marked as having a fault from run {mark.run}, but that run is not in the ledger"
         if history.status is FaultStatus.UNPROVED:
             why = (
-                f"run {mark.run} is recorded as {history.end_phase}, but its fault mark is on the target, so the "
-                "injection must have taken effect after the run ended"
+                f"run {mark.run} is recorded as {history.end_phase}, but the target is marked as having its fault, so "
+                "the injection must have taken effect after the run ended"
             )
         fault = Fault(mark.kind, target, undo=mark.undo)
         return self.orphans.revert(OrphanedFault(run, fault, mark, MARK, why), history)
@@ -148,23 +149,23 @@ def scopes_by_platform(pairs: Iterable[tuple[str, str]]) -> dict[str, frozenset[
 
 def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
     detail = (
-        f"{target} has a fault mark from run {mark.run} ({mark.kind}), but that fault was already reverted. An old "
-        "copy of the object must have been restored, so the mark is ignored. Check who restored the object and what "
-        f"else was changed, then remove {marks.LABEL} and {marks.ANNOTATION}"
+        f"{target} has a fault mark (annotation or tag) from run {mark.run}, but that {mark.kind} fault was already "
+        "reverted. An old copy of the object must have been restored, so the mark is ignored. Check who restored the "
+        f"object and what else was changed, then remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("replayed-mark", marks.to_text(mark), detail, target, run)
 
 
 def _copied(target: Target, text: str, origin: str) -> LedgerWarning:
     detail = (
-        f"{target} has a fault mark that was copied from {origin}. The mark is ignored. Check who copied it, then "
-        f"remove {marks.LABEL} and {marks.ANNOTATION}"
+        f"{target} has a fault mark (annotation or tag) that was copied from {origin}. The mark is ignored. Check who "
+        f"copied it, then remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("copied-mark", text, detail, target)
 
 
 def _forged(target: Target, text: str) -> LedgerWarning:
-    problem = "a fault mark with an invalid signature" if text else f"a stray {marks.LABEL} label"
+    problem = "a fault mark (annotation or tag) with an invalid signature" if text else f"a stray {marks.LABEL} label"
     origin = ""
     if mark := marks.from_text(text):
         fault = f"{quoted(mark.kind)} (fleet {quoted(mark.fleet)}, deadline {mark.deadline:%Y-%m-%d %H:%M} UTC)"

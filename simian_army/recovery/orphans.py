@@ -1,11 +1,12 @@
-"""Orphans: faults that have a mark on their target or a watchdog record, but are not active in the ledger.
+"""Revert orphans: leftover faults that the ledger does not list as active.
 
-An orphan is reverted immediately, unless the ledger proves that the same fault was seen on its target and reverted. In
-that case the mark can only be a copy of an old one, so it is reported once and never acted on. Without this rule, a
-tenant could replay a mark to make the agent undo later changes by other users.
+An orphan is found through its watchdog record, or through the mark (such as an annotation or tag) on its target. It is
+normally reverted immediately, even if its run has ended, because an injection can take effect after the ledger has
+recorded it as failed.
 
-An injection may take effect after the ledger has recorded it as failed, so without such proof an orphan is reverted
-even if its run has ended. Reverting a fault that was found by its mark creates that proof, so the same mark cannot
+The exception is a fault that, according to the ledger, reached its target and was already reverted. Its mark must then
+be a copy of an old one, so the mark is reported once and otherwise ignored. Without this rule, a tenant could replay a
+mark to make the agent undo other users' later changes. Reverts of orphans are recorded too, so the same mark cannot
 trigger a second revert.
 
 The ledger is read before and after the marks are listed. A fault with new events in between is left for the next scan,
@@ -146,9 +147,9 @@ def run_of_mark(mark: Mark) -> Run:
 
 
 def _as_recorded(orphan: OrphanedFault, history: FaultHistory) -> OrphanedFault:
-    """Return the orphan, updated with the fault details and monkey name from the ledger if it has them.
+    """Return the orphaned fault, updated with the details and monkey name that the ledger recorded for it.
 
-    The ledger takes precedence over the mark that was found on the target.
+    If the ledger has no matching entry, the orphan keeps the details from its mark or watchdog record.
     """
     if history.intent is None:
         return orphan

@@ -18,7 +18,10 @@ from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords
 
 
 class RecordScan(Value):
-    """Finds leftover faults by reading the watchdog's records. Each fault that must be reverted has one record."""
+    """Finds leftover faults by reading the watchdog's records.
+
+    The agent writes such a record before it injects any fault that will need to be reverted.
+    """
 
     records: SignedRecords
     orphans: Orphans
@@ -46,10 +49,11 @@ class RecordScan(Value):
     def revert_orphans(
         self, records: Sequence[CheckedRecord], known: Collection[tuple[str, str]], last_seq: int
     ) -> int:
-        """Revert each fault that has a watchdog record but that no process is handling, and return how many.
+        """Revert the faults in these watchdog records that no process is handling, and return their number.
 
-        ``known`` are the faults, by run and target id, that this process is handling or that are active in the ledger.
-        ``last_seq`` identifies the ledger's last row at the start of the scan.
+        Faults in ``known`` are skipped. It holds the ``(run id, target id)`` of each fault that this process is
+        handling or that is active in the ledger. ``last_seq`` is the number of the ledger's last row when the scan
+        began.
 
         Raises:
             LedgerError: the ledger cannot be read.

@@ -1,4 +1,4 @@
-"""Find active faults that no process is handling, as after a crash, and pass them to ``FaultHolder`` to be ended.
+"""Find active faults that were abandoned, for example in a crash, and pass them to ``FaultHolder``, which ends them.
 
 Start here to understand recovery. A scan begins with the faults that are active in the ledger, then adds those known
 only from a watchdog record (`record_scan.py`) or from a mark on the target (`mark_scan.py`).
@@ -31,9 +31,9 @@ from simian_army.recovery.watchdog.record import CheckedRecord
 from simian_army.results.record import reverted_by_watchdog
 
 FIRST_LOOK_BACK = timedelta(days=31)
-"""How much ledger history the first scan reads to find the scopes (such as namespaces) of earlier faults.
+"""How far back the first recovery scan looks in the ledger to learn where faults were injected.
 
-These scopes are searched for fault marks even if they have since been removed from the configuration.
+Those namespaces (or other scopes) are searched for leftover faults, even if they are no longer in the configuration.
 """
 
 OVERLAP = timedelta(hours=1)
@@ -65,13 +65,13 @@ class Recovery(Struct):
     _scopes_read_to: datetime | None = field(default=None)
 
     def recover(self, *, scan_marks: bool = True) -> int:
-        """Take over every fault that no process is handling, and return how many. Calling it again changes nothing.
+        """Take over every abandoned fault, and return the number of faults taken over. This is idempotent.
 
-        If ``scan_marks`` is false, faults that can be found only by the mark on their target are skipped.
+        If ``scan_marks`` is false, only the ledger and the watchdog's records are searched. Targets are then not
+        scanned for the marks (such as annotations or tags) that faults leave on them.
 
         Raises:
-            LedgerError: the ledger cannot be read. This process still handles the faults that it has already taken
-                over.
+            LedgerError: the ledger cannot be read. Faults that were taken over before the error are still handled.
         """
         with self._lock:
             return self._scan(seen_twice=False, scan_marks=scan_marks)
@@ -86,10 +86,10 @@ class Recovery(Struct):
             return self._scan(seen_twice=True)
 
     def settle(self) -> None:
-        """Wait briefly for leftover faults to finish, so that they do not block the next injection.
+        """Wait briefly for leftover faults that are about to end, so that they do not block the next injection.
 
-        This waits for the faults that the last scan decided to end, and for those whose workload has already recovered.
-        Until the ledger records their end, the guards count them as active and would deny a new fault.
+        The safety guards count a fault as active until the ledger records its end. A fault is about to end if the last
+        scan decided to end it, or if its workload has already recovered.
         """
         clock = self.context.clock
         ending = self._ending | {held.key for held in self.fault_holder.open() if self._has_recovered(held)}
@@ -172,7 +172,10 @@ class Recovery(Struct):
     def _scopes(
         self, open_faults: Sequence[tuple[AuditEvent, Phase]], records: Sequence[CheckedRecord]
     ) -> dict[str, frozenset[str]]:
-        """Return the scopes, such as namespaces, that had faults on each platform, even if no longer configured."""
+        """Return the namespaces (or other scopes) in which faults have been injected, keyed by platform.
+
+        This includes scopes that have since been removed from the configuration, because faults may be left there.
+        """
         now, kinds = self.context.clock.now(), self.context.kinds
         attempts = self.context.ledger.attempts(self._scopes_read_to or now - FIRST_LOOK_BACK)
         self._scopes_read_to = now - OVERLAP
@@ -204,7 +207,7 @@ class Recovery(Struct):
         if kind is None:
             detail = (
                 f"the fault kind {fault.kind} is not available; install its plug-in, or add the platform "
-                f"{fault.target.platform} back to the configuration, then restart to revert the fault"
+                f"{fault.target.platform} back to the configuration, then restart the agent to revert the fault"
             )
             return context.event_factory.create(
                 Phase.STUCK, run, fault.target, EndData(detail=detail, fault=fault.kind)

@@ -41,12 +41,13 @@ ledger, there is no way to know.
 
 
 class FoundFaults(Value):
-    """The faults that were found without using the ledger.
+    """The result of searching for active faults without using the ledger.
 
-    - ``orphans``, ``record_names``: the faults and the names of their watchdog records, keyed by run ID and target ID.
-    - ``doubts``: warnings about anything that could not be read, and about long-expired fault marks. An operator must
-      decide whether to revert those faults.
-    - ``has_old_marks``: true if any long-expired marks were found.
+    - ``orphans``: the faults that were found, keyed by ``(run ID, target ID)``.
+    - ``record_names``: the names of their watchdog records, under the same keys.
+    - ``doubts``: warnings for the operator about anything that could not be read, and about old marks.
+    - ``has_old_marks``: true if a target has the mark (annotation or tag) of a fault that expired long ago. An operator
+      must decide whether to revert such a fault.
     """
 
     orphans: Mapping[tuple[str, str], OrphanedFault]
@@ -96,10 +97,12 @@ class LedgerlessRevert(Value):
         )
 
     def find(self, run: str = "") -> FoundFaults:
-        """Find active faults from watchdog records and from marks on targets. Set ``run`` to filter by run ID.
+        """Find active faults through the watchdog's records and the marks (such as annotations or tags) on targets.
 
-        If a fault has both a record and a mark, the record is used. A fault that is known only from a long-expired mark
-        (see ``OLD``) is included only if ``run`` names its run. Without ``run``, it produces a warning in ``doubts``.
+        If a fault has both, its record is used. A fault that has only a long-expired mark (see ``OLD``) is omitted, and
+        a warning is added to the result's ``doubts`` instead.
+
+        Pass a run ID as ``run`` to get only that run's faults, however old their marks are.
         """
         doubts: list[str] = []
         record_names: dict[tuple[str, str], str] = {}
@@ -163,12 +166,14 @@ class LedgerlessRevert(Value):
             try:
                 for target, mark in platform.marked(scopes.get(name, frozenset())):
                     if mark is None:
-                        doubts.append(f"{target} has an invalid fault mark; check the target for leftover changes")
+                        doubts.append(
+                            f"{target} has an invalid fault mark (annotation or tag); check for leftover changes"
+                        )
                         continue
                     fault = Fault(mark.kind, target, undo=mark.undo)
                     yield OrphanedFault(run_of_mark(mark), fault, mark, MARK)
             except SimianError as error:
-                doubts.append(f"cannot scan {name} for fault marks: {error}")
+                doubts.append(f"cannot scan {name} for leftover faults: {error}")
 
     def _revert_one(self, orphan: OrphanedFault) -> RevertedFault:
         kind = self.kinds.get(orphan.fault.kind)
@@ -195,9 +200,9 @@ def _old_mark(orphan: OrphanedFault) -> str:
     target, fault, end = orphan.fault.target, orphan.fault.kind, orphan.mark.deadline
     undo = simian("revert {}", orphan.run.id)
     return (
-        f"{target} has a fault mark ({fault}) that expired on {end:%Y-%m-%d}. The fault was not reverted, because "
-        f"the mark may have been restored from an old copy of the object. If the fault is still active, run `{undo}`. "
-        f"Otherwise, {_how_to_remove_mark(target)}"
+        f"{target} has the mark (annotation or tag) of a fault ({fault}) that expired on {end:%Y-%m-%d}. The fault was "
+        "not reverted, because the mark may have been restored from an old copy of the object. If the fault is still "
+        f"active, run `{undo}`. Otherwise, {_how_to_remove_mark(target)}"
     )
 
 

@@ -95,7 +95,10 @@ class Page(Value):
 
 
 def write_page(compared: Compared, form: Literal["html", "json"]) -> str:
-    """Render a comparison as HTML or JSON. With 2,000 metrics the page stays below 1 MB, regardless of sample count."""
+    """Render a comparison of two releases as HTML or JSON.
+
+    Even with 2,000 metrics, the output stays below 1 MB, no matter how many samples each metric has.
+    """
     rows = worst_first(compared)
     page = _page(compared, rows)
     if form == "json":

@@ -15,7 +15,7 @@ NAMED = 10
 NOT_APPLICABLE = "-"
 
 LEGEND = (
-    "A workload counts as tested if it has a current result, passed or failed. A result becomes outdated after "
+    "A workload counts as tested if it has an up-to-date result (pass or fail). A result becomes outdated after "
     f"{MAX_AGE.days} days, or when the workload gets a new revision."
 )
 
@@ -96,6 +96,6 @@ def reason_rows(coverage: Coverage) -> list[list[str]]:
 
 
 def untested_text(coverage: Coverage) -> str:
-    """Return a sentence that names the opted-in workloads without a current result; empty if there are none."""
+    """Return a sentence that names the opted-in workloads with no up-to-date test result; empty if there are none."""
     names = [workload.name for workload in coverage.untested]
     return f"Not tested: {join_first(names, NAMED)}." if names else ""

@@ -137,7 +137,11 @@ def _which_try(day: GameDayProgress, progress: StepProgress) -> str:
 
 
 def _set_aside(found: Section) -> Section:
-    """Mark the inconclusive checks of a skipped or superseded attempt as skipped, so that they do not count."""
+    """Adjust the report section of a game day step that was skipped, or of an attempt that was later repeated.
+
+    Its inconclusive checks are marked as skipped, so that they do not count towards the result, and its suggested next
+    steps are removed.
+    """
     checks = tuple(replace(each, status="skipped") if each.status == "inconclusive" else each for each in found.checks)
     return replace(found, checks=checks, advice=())
 

@@ -176,7 +176,7 @@ class Cause(Value):
 
     - ``number``: the cause's position among those recorded for the run, starting at 1.
     - ``at``: when the cause was recorded.
-    - ``workloads``: the workloads that the failure blocked until the run was analysed.
+    - ``workloads``: the workloads that were blocked from further faults until this failure was analysed.
     - ``done``: when the remedy was marked as done; None while it is open.
     """
 
@@ -227,7 +227,10 @@ class Section(Value):
 
     @property
     def planned_end(self) -> datetime | None:
-        """The latest planned end of the faults that ended early or are still active; None if there are none."""
+        """The time at which the last incomplete fault was scheduled to end, or None if there is no such fault.
+
+        A fault is incomplete if it is still active or was ended early.
+        """
         ends = (fault.planned_end for fault in self.faults if fault.is_cut_short)
         return max(filter(None, ends), default=None)
 
@@ -269,7 +272,7 @@ class Report(Value):
 
     @property
     def tested(self) -> list[Subject]:
-        """The workloads that the report's runs tested, with each revision listed once."""
+        """The workloads that were tested. A workload that was tested at several revisions appears once for each."""
         return distinct(tested for run in self.runs for tested in run.tested)
 
     @property
@@ -279,7 +282,7 @@ class Report(Value):
 
     @property
     def recovery_seconds(self) -> float | None:
-        """The longest time that a group needed to recover; None if none is known."""
+        """The longest time that any workload took to recover, in seconds; None if no recovery time is known."""
         found = [fault.recovery_seconds for run in self.runs for fault in run.faults]
         return max((seconds for seconds in found if seconds is not None), default=None)
 

@@ -1,4 +1,7 @@
-"""Summarise a period by workload: the tests, their results, the follow-up on failures, and any retests."""
+"""Build the report for a period of time, such as the last month.
+
+For each workload, the report shows its test results, what was done about each failure, and whether it was retested.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,10 @@ AT_ONCE = 100
 
 
 class TestedFault(Value):
-    """A fault with its result, the revision of the workload that it tested, and the workload's location."""
+    """One injected fault and its result, for use in a report.
+
+    ``tested`` describes the targeted workload and its revision, and ``location`` is its cluster, account or server.
+    """
 
     attempt: Attempt
     result: Result
@@ -137,7 +143,10 @@ def with_coverage(report: PeriodReport, coverage: Coverage) -> PeriodReport:
 
 
 def without_coverage(report: PeriodReport, error: str) -> PeriodReport:
-    """Note in a report that it may omit untested workloads, because listing the workloads failed with ``error``."""
+    """Return the report with a note that test coverage is unknown.
+
+    Use this if listing the workloads failed with ``error``, so that untested workloads may be missing from the report.
+    """
     summary = f"{report.summary} {sentence(f'coverage is unknown: {error}')}"
     return replace(report, status=_status(report, is_complete=False), summary=summary)
 
@@ -253,7 +262,7 @@ def _advice(workloads: Sequence[Workload], open_remedies: Sequence[Cause]) -> It
 
 
 def _evidence(ledger: SqlLedger, since: datetime) -> LedgerRows:
-    """Verify the ledger rows since ``since``, and return their range.
+    """Check that the ledger rows written from ``since`` onwards are unmodified, and return their range and the result.
 
     Older rows are skipped, because they are outside the report and verification takes a minute per million rows.
     """

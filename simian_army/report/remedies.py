@@ -21,10 +21,10 @@ from simian_army.results.faults import outcome_word
 from simian_army.results.record import ROLLOUT
 
 DONE = "remedy-done"
-"""Identifies the ledger event that marks a remedy (a planned fix) as done. Used as its rule name and key prefix.
+"""The rule name and key prefix of the ledger event that is written when a user marks a planned fix as done.
 
-The event has the phase FOUND rather than ANALYSED, because an ANALYSED event would also unblock the workloads that the
-failed run had blocked.
+The event is stored as a finding (FOUND). Storing it as an analysis (ANALYSED) would have the side effect of unblocking
+the workloads that failed in the run.
 """
 
 CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]

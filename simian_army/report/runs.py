@@ -151,11 +151,10 @@ def location_in(events: Iterable[AuditEvent]) -> Location | None:
 
 
 def with_result(checks: Sequence[CheckResult], result: Result, name: str) -> tuple[CheckResult, ...]:
-    """Adjust a report's checks so that the worst one matches the overall result.
+    """Make a report's checks agree with its overall result, because CI systems look only at the individual checks.
 
-    CI systems look only at the individual checks. A check that is worse than the overall result evidently did not count
-    towards it, so it is marked as skipped. If no check matches the overall result, one called ``name`` is added at the
-    front.
+    Checks that are worse than the overall result did not count towards it, so they are marked as skipped. If the worst
+    remaining check does not have the overall status, a check called ``name`` with that status is inserted at the front.
     """
     status = STATUS_OF_WORD[result.word]
     rank = WORST_FIRST.index
@@ -269,10 +268,9 @@ def _faults(record: RunRecord) -> Iterator[InjectedFault]:
 def _checks(
     record: RunRecord, events: Sequence[AuditEvent], probes: Sequence[MeasuredProbe], judgement: Judgement | None
 ) -> Iterator[CheckResult]:
-    """Yield the checks that a run's report lists.
+    """Yield the checks to list in a run's report: one for each target, and one for each probe.
 
-    There is one for each target and each probe, plus one for any metric comparison of affected and unaffected pods or
-    instances.
+    If the run compared the metrics of affected and unaffected pods or instances, that comparison is a check too.
     """
     for fault in record.injected:
         found = fault_result(fault)

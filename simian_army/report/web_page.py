@@ -50,7 +50,7 @@ LEGEND = {
     "bad": "failed sample",
     "missing": "no response",
 }
-"""The legend text for each CSS class of chart shapes."""
+"""Maps the CSS class of each shape in a chart to its label in the legend."""
 
 SHOWN = 3
 """A run's charts name at most this many faults and plot at most this many metrics. The tables list all of them."""
@@ -186,10 +186,10 @@ def _run(run: Section, steps: Figure | None) -> ShownRun:
 
 
 def time_line_of(run: Section, steps: Figure | None = None) -> Figure | None:
-    """Return a figure with a run's faults and probes on one timeline.
+    """Return a figure with a run's faults and probes on one timeline, or None if there is nothing to draw.
 
-    Return None if there is nothing to draw, or if the run fills at least half of the game day's timeline (``steps``),
-    which would make a separate figure redundant.
+    For a game day step, ``steps`` is the figure of the whole game day. If the run takes up at least half of that
+    figure, it needs no figure of its own, and the result is also None.
     """
     if not (run.probes or (steps is None and run.faults)):
         return None

@@ -98,7 +98,10 @@ def time_line(run: Section) -> list[tuple[datetime, str]]:
 
 
 def end_text(fault: InjectedFault, *, is_short: bool = False) -> str:
-    """Describe how a fault ended, with the evidence. With ``is_short``, omit the reason for an early stop."""
+    """Describe how a fault ended, and the state in which it left its target.
+
+    If the fault was stopped early, the text includes the reason unless ``is_short`` is true.
+    """
     end = RAN_ITS_COURSE.text if fault.ran_its_course else ENDS.get(fault.end, fault.end)
     if not (fault.end or fault.is_held):
         end = "nothing to revert; the workload has not recovered yet"
@@ -191,7 +194,7 @@ def remedy_state(cause: Cause) -> str:
 
 
 def open_remedy_rows(causes: Iterable[Cause]) -> Iterator[tuple[str, ...]]:
-    """Yield a table row for each open remedy, sorted by owner and then by date, oldest first.
+    """Yield a table row for each remedy (planned fix) that is not done yet, sorted by owner and then oldest first.
 
     The columns are the owner, remedy, cause, workloads, date, run and cause number.
     """
@@ -208,7 +211,7 @@ def came_back_rows(recurrences: Iterable[Recurrence]) -> Iterator[tuple[str, ...
 
 
 def remedy_text(cause: Cause) -> str:
-    """Return a cause's remedy, followed by its owner."""
+    """Format the planned fix for a failure's cause, for example ``add a replica (owner: ann)``."""
     return f"{cause.remedy} (owner: {cause.owner})"
 
 

@@ -38,7 +38,10 @@ MAX_AGE = timedelta(days=30)
 """The age at which a result becomes outdated."""
 
 ROLLOUT_FAULTS = frozenset({"rollout-restart"})
-"""Faults that themselves create a new revision. For these, a changed revision does not make the result outdated."""
+"""The fault kinds whose injection gives the workload a new revision.
+
+A new revision normally makes a test result outdated, but that rule does not apply to the results of these faults.
+"""
 
 _LONGEST_NUMBER = 6  # digits of a revision number; a pod-template-hash, which may be all digits too, is longer
 
@@ -99,7 +102,7 @@ class WorkloadCoverage(Value):
 
     @property
     def is_tested(self) -> bool:
-        """True if the workload has opted in and has a current result, either a pass or a failure."""
+        """True if the workload has opted in and has an up-to-date test result, whether it passed or failed."""
         return self.state in TESTED
 
 
@@ -122,12 +125,12 @@ class Coverage(Value):
 
     @property
     def tested(self) -> int:
-        """The number of opted-in workloads with a current result."""
+        """The number of opted-in workloads that have an up-to-date test result."""
         return sum(workload.is_tested for workload in self.workloads)
 
     @property
     def untested(self) -> list[WorkloadCoverage]:
-        """The opted-in workloads without a current result."""
+        """The opted-in workloads that have no up-to-date test result."""
         return [workload for workload in self.workloads if workload.opted_in and not workload.is_tested]
 
     @property
@@ -185,8 +188,8 @@ def cells_of_tests(tests: WorkloadTests, workload: Target, now: datetime) -> dic
 def open_weaknesses(tests: WorkloadTests | None, faults: Mapping[str, Sequence[PastResult]]) -> Iterator[Weakness]:
     """Yield a workload's unresolved weaknesses.
 
-    Those found by resilience tests come first. A fault kind also counts as a weakness if the workload failed its latest
-    conclusive run with that kind.
+    First come the weaknesses that resilience tests found. Then there is one for each fault kind whose latest result on
+    this workload was a failure, ignoring inconclusive results.
     """
     for each in tests.open_weaknesses if tests else ():
         weakness, past = each.weakness, each.found

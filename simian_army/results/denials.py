@@ -24,13 +24,13 @@ GAPS_NAMED = 20
 """The maximum number of unreadable namespaces, regions or servers that a result's reason lists by name."""
 
 STATES: Mapping[str, str] = {"prove": "untested", "proved": "proved", "exempt": "exempt"}
-"""Maps a finding's state to the label that users see. It omits the state ``fix``, which is counted as a problem."""
+"""The display label for each state of a finding that needs no fix. Findings in the ``fix`` state count as problems."""
 
 
 class Refusal(NamedTuple):
-    """One guard's denial of a fault on a target.
+    """The reason why a safety guard denied a fault on a target.
 
-    ``change`` describes how to allow the fault, and is empty if unknown.
+    ``change`` describes what the user could change to allow the fault; empty if there is no suggestion.
     """
 
     target: str
@@ -40,7 +40,7 @@ class Refusal(NamedTuple):
 
 
 def refusals(summary: SummaryData) -> Sequence[Refusal]:
-    """Return the distinct denials in a run's summary."""
+    """Return the safety guards' denials that are recorded in a run's summary, without duplicates."""
     rows = (
         Refusal(fault.name, verdict.guard, verdict.coded_reason, fault.change_for(verdict.guard))
         for fault, verdict in summary.denials()
@@ -49,7 +49,7 @@ def refusals(summary: SummaryData) -> Sequence[Refusal]:
 
 
 def denials(run: RunRecord) -> Mapping[str, str]:
-    """Return the reasons why selected targets were denied a fault, keyed by target name."""
+    """Map the name of each target whose fault was denied to the reasons that the safety guards gave."""
     reasons: dict[str, list[str]] = {}
     for name, guard, reason, _ in refusals(run.summary):
         reasons.setdefault(name, []).append(f"{guard}: {reason}")
@@ -83,9 +83,9 @@ def gaps_text(gaps: Sequence[str]) -> str:
 
 
 def without_reasons(found: Result, run: RunRecord) -> Result:
-    """Replace the details of denied faults in a result with "for the reasons above".
+    """Shorten a result's text, for use when the reasons for denying its faults have already been printed.
 
-    Use this if the denials have already been printed.
+    Those reasons are replaced with the phrase "for the reasons above".
     """
     if found.state == REFUSED and was_refused(run):
         return with_gaps(replace(found, reason="No fault was injected, for the reasons above."), run)
@@ -97,8 +97,8 @@ def without_reasons(found: Result, run: RunRecord) -> Result:
 def was_refused(run: RunRecord) -> bool:
     """Return True if a guard ruled out any of this run's targets, or if a fault is waiting for approval.
 
-    A run that simply found no targets does not count as refused, because the guards had nothing to check. Ineligible
-    targets also do not count if the monkey would not have selected any of the eligible ones.
+    Return False if the run simply found no targets. Also return False if some targets were ineligible but the monkey
+    would have selected none anyway, for example because its percentage rounds down to 0.
     """
     return bool(_without_fault(run)) or (bool(not_eligible(run)) and not _selects_none(run))
 

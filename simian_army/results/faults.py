@@ -133,9 +133,9 @@ def _success(fault: FaultRecord) -> str:
 
 
 def _later(fault: FaultRecord) -> list[str]:
-    """Return a note on when the fault was reverted or its workload recovered, if that came after its result was known.
+    """Describe what happened to a fault after its result was decided: a late revert, a late recovery or a force-close.
 
-    A forced close is noted too. The list is empty if there is nothing to add.
+    Return a list with one sentence, or an empty list if none of these happened.
     """
     event = fault.later
     if event is None:

@@ -1,6 +1,7 @@
-"""Decide the result of a game day step and of the whole game day.
+"""Decide the results of a game day and of each of its steps.
 
-A step may expect the guards to deny its fault.
+A step is judged against its expected outcome. For example, a step that tests the safety guards passes if they deny its
+fault.
 """
 
 from __future__ import annotations
@@ -28,10 +29,12 @@ In both cases the game day continues, and the step does not count towards its re
 """
 
 PARTLY_DONE, ONLY_DRY, UNANSWERED, CUT_SHORT = "partly done", "dry run", "unanswered", "cut short"
-"""The states that describe how a game day ended.
+"""Some of the states in which a game day can end.
 
-``PARTLY_DONE``: some steps tested nothing, and the others went as expected. ``ONLY_DRY``: its monkeys only made dry
-runs. ``UNANSWERED``: it timed out waiting for a person. ``CUT_SHORT``: the day or a fault was ended early.
+- ``PARTLY_DONE``: some steps tested nothing, and the others went as expected.
+- ``ONLY_DRY``: all of its runs were dry runs.
+- ``UNANSWERED``: it timed out while waiting for a user to respond.
+- ``CUT_SHORT``: the game day or one of its faults was ended early.
 """
 
 WORDS: Mapping[str, Word] = {
@@ -80,9 +83,10 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def _why_no_proof(run: RunRecord) -> str:
-    """Explain why a run does not satisfy a step that expects a denial. Return an empty string if it does.
+    """Check that a safety guard denied the run's fault, for a game day step that expects a denial.
 
-    A guard must have denied the run's fault. It is not enough that all fault injection happened to be halted.
+    Return an empty string if so, or else an explanation. A fault that was blocked only by a halt (an emergency stop)
+    does not count as denied.
     """
     if not was_refused(run):
         return "no guard denied it"
@@ -102,9 +106,10 @@ def was_stopped_on_purpose(run: RunRecord) -> bool:
 
 
 def step_ending(number: int, state: str, run: RunRecord) -> str:
-    """Describe why a step ended its game day.
+    """Explain why the game day ended at this step.
 
-    A step that was stopped deliberately is described as stopped, unless it also failed.
+    Return ``step N was stopped`` if the step was stopped deliberately and had not failed, and ``step N did not go as
+    expected`` otherwise.
     """
     is_stop = WORDS.get(state, "failed") != "failed" and was_stopped_on_purpose(run)
     return f"step {number} {'was stopped' if is_stop else 'did not go as expected'}"
@@ -148,5 +153,5 @@ def stored_result(state: str, reason: str, *, dry_run: bool = False) -> Result:
 
 
 def _as_expected(found: Result) -> str:
-    """Return the reason text for the result of a step whose fault was denied as expected."""
+    """Return the result's reason prefixed with "as expected", for a step that expected its fault to be denied."""
     return f"as expected, {found.reason[:1].lower()}{found.reason[1:]}"

@@ -84,8 +84,8 @@ def read_denials(
 ) -> Mapping[tuple[str, str], Denial]:
     """Return the latest reason why a guard denied a fault, for each ``(workload, monkey)`` pair.
 
-    ``temporary`` names the guards whose denials are only temporary. If several guards denied the same fault, a lasting
-    denial is reported in preference to a temporary one.
+    If several guards denied the same fault, only one reason is returned. The guards in ``temporary`` have the lowest
+    priority, because they block faults only for a while.
 
     Raises:
         LedgerError: the ledger cannot be read.

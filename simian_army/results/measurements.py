@@ -28,7 +28,8 @@ JUDGE = "judge"
 WORST: Sequence[SteadyStateResult] = ("broken", "inconclusive", "held")
 """The possible steady-state results, from worst to best.
 
-A run that injects faults at different times has several results, and this order is used to pick the worst.
+If a run's faults are injected at different times, its steady state is evaluated more than once, and the worst result
+counts.
 """
 
 
@@ -51,9 +52,9 @@ class Answer(Value):
     - ``detail``: a description of the result.
     - ``grace``: if set, the probe may fail during a fault, but must pass within this many seconds after the fault ends.
       If None, the probe must always pass.
-    - ``delay``: the maximum age of the probe's values, in seconds.
+    - ``delay``: the maximum number of seconds by which the probe's data lags behind real time.
     - ``requests``: the requests that the sample summarises.
-    - ``age``: the seconds since the request that determined the result was sent.
+    - ``age``: how many seconds ago the request that decided this result was sent.
     """
 
     probe: str
@@ -78,7 +79,9 @@ It takes the faults' targets, which are used to fill in placeholders in the prob
 
 
 class Measurement(Value):
-    """A probe's samples in one stage of a run. A long stage is split into consecutive measurements.
+    """The samples that one probe took in one stage of a run: before, during or after the fault.
+
+    The samples of a long stage are split across several ``Measurement`` objects.
 
     - ``probe``: the probe's display name, such as ``http https://shop.example/health``.
     - ``limit``: the expected value in words, such as ``at most 500 ms``. ``low``, ``high``: the numeric bounds, if any.
@@ -143,7 +146,7 @@ class GroupComparison(Protocol):
         ...
 
     def conclude(self) -> tuple[ProbeConclusion, Json]:
-        """Return the comparison's result, and the full judgement as JSON."""
+        """Return the overall result of the metric comparison, together with its details (a ``Judgement``) as JSON."""
         ...
 
 

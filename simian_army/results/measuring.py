@@ -32,7 +32,10 @@ from simian_army.results.request_stream import RequestSource, RequestStream, Sen
 from simian_army.results.requests import RequestSecond, failures_text
 
 EVERY = 2.0
-"""Seconds between two samples of each probe. This is also how long the baseline of HTTP requests is measured."""
+"""The interval between a probe's samples, in seconds.
+
+Before a fault, HTTP probes also send requests for this many seconds to establish a baseline.
+"""
 
 AFTER = 30.0
 """Seconds to keep measuring after a run's last fault, because harm can take a while to show up in metrics.
@@ -41,7 +44,10 @@ This is also how long HTTP probes send requests at an increased rate after each 
 """
 
 THROTTLED = 60.0
-"""Measurement is extended by up to this many seconds while a probe gets HTTP 429. Most rate limits reset by then."""
+"""The maximum number of extra seconds to keep measuring if a probe is being rate-limited (HTTP 429).
+
+Most rate limits reset within this time.
+"""
 
 SAVE_EVERY = 10.0
 """Seconds between writes of samples to the ledger. A killed process loses the samples since the last write."""
@@ -93,7 +99,7 @@ class ProbeRecord(Struct):
             self.unknown = self.unknown or answer.detail
 
     def conclude(self) -> ProbeConclusion:
-        """Return whether the probe held, broke or was inconclusive over the whole run."""
+        """Return this probe's result for the whole run: ``held`` (passed), ``broken`` (failed) or ``inconclusive``."""
         probe, last = self.latest.probe, self.latest
         if self.broken:
             return ProbeConclusion(probe, "broken", self.broken)
@@ -121,8 +127,8 @@ class SteadyStateRecord(Struct):
     - ``comparison``: compares the metrics of affected and unaffected pods or instances.
     - ``streams``: the request senders for the HTTP probes, by probe name. They start when the baseline is measured.
       Runs that only monitor a rollout do not measure a baseline.
-    - ``causes``: for each probe of a workload's own Service, the ids of the fault targets that affect that Service. If
-      the probe fails, only the faults on those targets are reverted and marked as failed.
+    - ``causes``: maps each probe that sends requests to a workload's Service to the faults (as target ids) that affect
+      that Service. If the probe fails, only those faults are reverted and marked as failed.
     """
 
     run: Run
@@ -176,7 +182,10 @@ class SteadyStateRecord(Struct):
         return gaps
 
     def drop_traffic(self, target: Target) -> None:
-        """Stop sending requests to Services that were measured only for this target, whose fault was not injected."""
+        """Undo ``add_traffic`` for a target whose fault was not injected after all.
+
+        This stops the test requests to each of its Services, unless another fault in the run also affects that Service.
+        """
         for name, causes in list(self.causes.items()):
             self.causes[name] = causes - {target.id}
             if causes == {target.id}:
@@ -191,7 +200,10 @@ class SteadyStateRecord(Struct):
         return {id_: broken_steady_state(why) for name, why in broken.items() for id_ in self.causes.get(name, ())}
 
     def _probes(self, target: str = "") -> dict[str, ProbeRecord]:
-        """Return the probes that are relevant to the fault on ``target`` (an id), or by default to any fault."""
+        """Return the probes that count towards the result of one fault, given the id of its ``target``.
+
+        If ``target`` is empty, return the probes that count for any of the run's faults.
+        """
 
         def is_relevant(causes: frozenset[str] | None) -> bool:
             return causes is None or (target in causes if target else bool(causes))
@@ -235,10 +247,10 @@ class SteadyStateRecord(Struct):
         self.probes.setdefault(answer.probe, ProbeRecord(answer)).add(stage, answer, excused=excused)
 
     def is_settled(self, passed: float) -> bool:
-        """Return True if measuring can stop.
+        """Return True if the probes have run for long enough after the faults, so that measuring can stop.
 
-        ``passed`` is the number of seconds since the last fault ended. If none of the faults has a duration, it is
-        counted from the last injection.
+        ``passed`` is the number of seconds since the last fault ended. If the run has only momentary faults, such as
+        evictions, it is the number of seconds since the last injection.
         """
         probes = self._probes().values()
         delay = max((record.latest.delay for record in probes), default=0.0)
@@ -275,9 +287,11 @@ class SteadyStateRecord(Struct):
     def conclude(self, unfinished: str = "", target: str = "") -> Conclusion:
         """Decide from the recorded probe results whether the steady state held.
 
-        If measuring was cut short, pass the reason as ``unfinished``. The conclusion is then inconclusive at best.
+        If measuring was cut short, pass the reason as ``unfinished``. The result can then only be ``broken`` or
+        ``inconclusive``.
 
-        If ``target`` (an id) is given, ignore the Services that are affected only by faults on other targets.
+        To judge a single fault, pass its target's id as ``target``. Requests to Services that this fault does not
+        affect are then ignored.
         """
         found = {name: record.conclude() for name, record in self._probes(target).items()}
         totals = tuple(stream.totals() for name, stream in list(self.streams.items()) if name in found)
@@ -311,11 +325,11 @@ class SteadyStateRecord(Struct):
 
 
 def unknown_steady_state(detail: str) -> Reason:
-    """Return the reason used when a probe gives no result, so that the steady state is unknown."""
+    """Build the ``Reason`` to report when the steady state cannot be determined because a probe gave no result."""
     return Reason(Code.STEADY_STATE_UNKNOWN, f"the steady state is unknown: {detail}")
 
 
 def _baselines(streams: Sequence[RequestStream]) -> list[Answer | None]:
-    """Measure the baselines of all streams in parallel."""
+    """Measure each HTTP probe's normal responses before the fault. The probes are measured in parallel."""
     pending = [in_background(partial(stream.measure_baseline, EVERY)) for stream in streams]
     return [each.result() for each in pending]

@@ -33,7 +33,7 @@ INTERRUPTED = 130
 
 
 class Result(Value):
-    """A result (passed, failed, inconclusive or not tested) with its reason in full sentences.
+    """The result of a fault, run or game day: passed, failed, inconclusive or not tested, with a readable ``reason``.
 
     - ``exit_code``: the exit code of the command that produced the result.
     - ``state``: a more detailed status, such as ``stuck``. Game days store it and include it in their JSON output.
@@ -53,7 +53,10 @@ class Result(Value):
 
     @property
     def label(self) -> str:
-        """The word to display. A stopped game day is shown as ``stopped``, although it is inconclusive in JSON."""
+        """The result as shown to the user, such as ``passed``.
+
+        A game day that was stopped is labelled ``stopped``, although JSON output reports it as ``inconclusive``.
+        """
         return "stopped" if self.exit_code == INTERRUPTED else self.word
 
     def as_json(self) -> dict[str, Any]:
@@ -64,7 +67,10 @@ class Result(Value):
 
 
 def result(word: Word, reason: str, state: str = "", later: Sequence[str] = ()) -> Result:
-    """Build a ``Result`` with the exit code for ``word``, and with ``reason`` formatted as a sentence."""
+    """Build a ``Result`` from a verdict (``word``) such as ``passed``.
+
+    The exit code is derived from the verdict, and ``reason`` is formatted as a sentence.
+    """
     return Result(word, sentence(reason), EXIT_CODES[word], state, tuple(later))
 
 

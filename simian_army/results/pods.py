@@ -15,11 +15,11 @@ NAMED = 3
 _EXCUSES: Mapping[Excuse, str] = {
     Excuse.INTENDED: "a fault intentionally stopped the pod",
     Excuse.UNSTABLE: "the pod was not stable before the fault",
-    Excuse.BATCH: "Jobs retry failed pods",
+    Excuse.BATCH: "the pod's containers are expected to exit, as in a Job",
     Excuse.NO_ERROR: "the container did not fail",
-    Excuse.NOT_OPTED_IN: "the calling workload has not opted in",
-    Excuse.OTHER_FAULT: "another fault affected the calling workload",
-    Excuse.SINGLE_POD: "only one pod of the calling workload crashed",
+    Excuse.NOT_OPTED_IN: "the pod's workload is a client of the target and has not opted in",
+    Excuse.OTHER_FAULT: "the pod is a client of the target, and another fault may have affected it",
+    Excuse.SINGLE_POD: "only one pod crashed in a workload that calls the target",
 }
 
 

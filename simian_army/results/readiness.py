@@ -25,9 +25,9 @@ Answer: TypeAlias = Literal["ready", "not ready", "unknown"]
 EXIT_CODES: Mapping[Answer, int] = {"ready": 0, "not ready": 3, "unknown": 4}
 
 SEARCHED = 100_000
-"""How many recent ledger events to search for a workload name that matches no opted-in workload.
+"""How many recent ledger events to search when checking whether a workload name is known.
 
-The name is still recognised if these events show that a fault affected the workload.
+A workload that has not opted in still counts as known if one of these events shows that a fault affected it.
 """
 
 NOT_CHECKED = ("whether the workload is healthy now", "faults that start after this check")
@@ -43,7 +43,7 @@ class Records(Protocol):
 
     @property
     def place(self) -> str:
-        """A description of where the records are stored."""
+        """Where the watchdog's records are stored, in a form suitable for messages."""
         ...
 
     @property
@@ -53,7 +53,7 @@ class Records(Protocol):
 
 
 class Readiness(Value):
-    """The decision on whether ``name`` may be released, with its ``reason`` in full sentences.
+    """The result of checking whether the workload or namespace ``name`` may be released, with a readable ``reason``.
 
     - ``waits``: the conditions that block the release. ``checked``: the sources that the decision is based on.
     - ``known``: whether the name appears in the ledger; None if the ledger could not be read.
@@ -105,20 +105,19 @@ def check_ready(  # noqa: PLR0913 - the options are keyword-only
 
 
 def unknown(name: str, why: str) -> Readiness:
-    """Return the ``unknown`` decision, used when the ledger or the watchdog's records give no clear answer."""
+    """Build the result for a workload whose readiness cannot be determined from the ledger and watchdog records."""
     return Readiness(name, "unknown", sentence(f"cannot determine whether {name} is ready: {why}"))
 
 
 def unresolved_failures(
     ledger: SqlLedger, tests: Sequence[tuple[str, str]], now: datetime, cluster: str
 ) -> list[ReleaseWait]:
-    """Return the failures of the given tests that still need attention.
+    """Return the failures that no user has analysed yet, and the faults that could not be reverted.
 
-    A failure needs attention if no user has analysed it yet, or if its fault could not be reverted.
+    ``tests`` filters the result, and consists of ``(monkey, target name)`` pairs. A pair selects all failures on that
+    target, whichever monkey caused them. If its target name is empty, it selects all of that monkey's failures instead.
 
-    Each test is a ``(monkey, target name)`` pair. It matches all failures on that target, whichever monkey caused them.
-    If the target name is empty, it matches all of the monkey's failures. If ``cluster`` (a uid) is set, failures in
-    other clusters are ignored.
+    If ``cluster`` (a uid) is set, failures in other clusters are ignored.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -157,7 +156,7 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is ready: it has no active fault and no failed run that is waiting for analysis."
         return Readiness(name, "ready", reason, checked=checked, known=True)
     meant = _miswritten(name, (group for wait in all_waits for group in wait.groups))
-    why = f"the ledger has no opted-in or recently tested workload with this name{_hint(name, opted_in)}"
+    why = f"no workload with this name is known to have opted in or been tested recently{_hint(name, opted_in)}"
     if allow_new and not meant:
         reason = f"{name} counts as ready only because of --allow-new (or ?allow_new=true over HTTP): {why}"
         return Readiness(name, "ready", reason, checked=checked, known=False)
@@ -167,7 +166,7 @@ def _decide(  # noqa: PLR0913 - as above
 
 
 def _means(name: str, groups: Iterable[str], targets: Iterable[Target] = ()) -> bool:
-    """Return True if a name matches one of these groups or targets, or one of their namespaces."""
+    """Return True if ``name`` refers to one of these workloads (``groups``) or targets, or to its namespace."""
     return any(
         is_called(name, target)
         or (target.scope and name in (each + target.scope for each in ("", *NAMESPACE_PREFIXES)))
@@ -176,7 +175,10 @@ def _means(name: str, groups: Iterable[str], targets: Iterable[Target] = ()) -> 
 
 
 def _with_flagger_workloads(groups: Iterable[str]) -> Iterator[str]:
-    """Yield each group. For a Flagger Canary, also yield its Deployment or DaemonSet and the ``-primary`` copy."""
+    """Yield these workload names, plus the names of the workloads that each Flagger Canary among them may manage.
+
+    For a Canary called ``web``, those are the Deployments and DaemonSets called ``web`` and ``web-primary``.
+    """
     for group in groups:
         yield group
         scope, is_canary, name = group.partition("/Canary/")

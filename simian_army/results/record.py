@@ -33,10 +33,13 @@ from simian_army.results.measurements import WORST, Conclusion, conclusion_of
 from simian_army.results.requests import RequestTotals
 
 ROLLOUT = "rollout"
-"""The rule name of the finding that is recorded when post-rollout monitoring starts. Its key is ``rollout/RUN``."""
+"""The ``rule`` value of the ledger event that is written when a run starts to monitor a workload after a rollout.
+
+The event is stored as a finding, under the key ``rollout/<run id>``.
+"""
 
 ROLLBACK_CHECK = "rollback-check"
-"""The rule name of the finding that is recorded when the steady state recovers after a rollback."""
+"""The ``rule`` value of the ledger event (a finding) that records that the steady state recovered after a rollback."""
 
 FAULT_PHASES = frozenset({Phase.INTENDED, *ENDS}) - {Phase.DENIED}
 """The phases that start or end a fault."""
@@ -51,7 +54,7 @@ HARM = (Code.STEADY_STATE_BROKEN, Code.POD_CRASHED)
 """The reasons for a revert that fail the run."""
 
 UNDONE = "another user or controller undid the fault"
-"""The wording for a fault whose effect disappeared while the fault was still active."""
+"""The message to report if a fault's effect disappears before Simian Army has reverted the fault."""
 
 
 class FaultRecord(Struct):
@@ -109,16 +112,19 @@ class FaultRecord(Struct):
 
     @property
     def end_phase(self) -> str:
-        """The phase of the event that ended the fault.
+        """How the fault ended, such as ``reverted``. This is the phase of the ledger event that ended it.
 
-        If the fault has not ended, this is ``stuck`` for a stuck fault, and empty otherwise.
+        For a fault that has not ended, the value is ``stuck`` if it could not be reverted, and empty otherwise.
         """
         last = self.end or self.stuck
         return str(last.phase) if last else ""
 
     @property
     def ended(self) -> datetime | None:
-        """When the fault ended or, if it has not ended, when it was first reported as stuck; otherwise None."""
+        """The time at which the fault ended, or None if it is still active.
+
+        For a fault that is stuck (cannot be reverted), this is the time at which that was first reported.
+        """
         last = self.end or self.stuck
         return last.at if last else None
 
@@ -142,7 +148,7 @@ class FaultRecord(Struct):
 
     @property
     def steps(self) -> list[tuple[datetime, str]]:
-        """What the platform, such as AWS FIS, did during the fault, as ``(time, description)`` pairs.
+        """The steps that a service such as AWS FIS carried out for this fault, as ``(time, description)`` pairs.
 
         The list is empty if the stored steps cannot be parsed.
         """
@@ -157,12 +163,12 @@ class FaultRecord(Struct):
 
     @property
     def outcome(self) -> str:
-        """The outcome in the fault's first JUDGED event; empty if there is none."""
+        """The fault's first recorded outcome, such as ``clean`` or ``bad``; empty if there is none yet."""
         return self.judgement.outcome
 
     @property
     def recovery_seconds(self) -> float | None:
-        """The recovery time of the target's group, in seconds; None if it did not recover or the time is unknown."""
+        """How many seconds the target's workload took to recover; None if it did not recover or the time is unknown."""
         return self.judgement.recovered
 
     @property
@@ -227,7 +233,7 @@ class RunRecord(Struct):
 
     @property
     def cut_short(self) -> bool:
-        """True if a fault ended early, or if the run is not known to have finished injecting its faults."""
+        """True if a fault ended early, or if the run may not have injected all of its faults."""
         return not self.all_injected or any(fault.early for fault in self.injected)
 
     @property
@@ -237,7 +243,7 @@ class RunRecord(Struct):
 
     @property
     def rollout(self) -> AuditEvent | None:
-        """The event that identifies the rollout, if this run monitored the steady state after a rollout."""
+        """The ledger event that identifies the rollout that this run monitored; None for any other kind of run."""
         return next((event for event in self.findings if FindingData.of(event).rule == ROLLOUT), None)
 
     @property
@@ -360,17 +366,17 @@ def held_text(fault: FaultRecord) -> str:
 
 
 def reverted_by(person: str, reason: str) -> str:
-    """Return the end reason for a fault that a user reverted manually."""
+    """Return the text to record when a user reverts a fault manually, such as ``reverted by ann: wrong target``."""
     return f"reverted by {person}: {reason}" if reason.strip() else f"reverted by {person}"
 
 
 def reverted_by_watchdog(proof: str) -> Reason:
-    """Return the end reason for a fault that the watchdog reverted."""
+    """Build the ``Reason`` to record when a fault ends because the watchdog reverted it."""
     return Reason(Code.BY_WATCHDOG, f"the watchdog reverted the fault: {proof}")
 
 
 def broken_steady_state(detail: str) -> Reason:
-    """Return the end reason for a fault that broke the steady state."""
+    """Build the ``Reason`` to record when a fault is ended because the steady state is broken."""
     return Reason(Code.STEADY_STATE_BROKEN, f"the steady state is broken: {detail}")
 
 
@@ -380,7 +386,11 @@ def is_early(why: Reason, seconds_left: float) -> bool:
 
 
 def doubt(why: Reason, seconds_left: float) -> Reason:
-    """Return why a fault cannot count as passed even though its workloads recovered; empty if it can."""
+    """Check whether the way in which a fault ended rules out a pass, even if its workloads recovered.
+
+    ``why`` is the reason that the fault ended. For example, a fault that was stopped early cannot pass. Return the
+    explanation, or an empty reason if the fault can pass.
+    """
     if why.code in (*HARM, Code.NOT_AS_PLANNED, Code.BY_WATCHDOG):
         return why
     return Reason(Code.ENDED_EARLY, f"the fault ended early: {why}") if is_early(why, seconds_left) else NO_REASON

@@ -23,7 +23,10 @@ from simian_army.results.measurements import Answer, Measure, Sample
 from simian_army.results.requests import Percentiles, RequestSecond, RequestTotals, Unit, percentiles
 
 RATE = 10
-"""The default request rate after an injection or revert (the *high rate*), in requests per second."""
+"""The default number of requests per second that an HTTP probe sends just after an injection or revert.
+
+The rest of this module calls this the "high rate".
+"""
 
 FAILURES, WINDOW = 3, 2.0
 """At the high request rate, ``FAILURES`` failed requests within ``WINDOW`` seconds break the steady state."""
@@ -43,12 +46,12 @@ class Response(Value):
 
 
 class RequestSource(Value):
-    """The destination and settings of one probe's requests.
+    """Describes how one HTTP probe sends its requests.
 
-    - ``template``: the fields that all results of the probe share.
-    - ``send`` sends one request, and returns within ``timeout`` seconds.
+    - ``template``: a probe result with the fixed fields, such as the probe's name, already filled in.
+    - ``send``: a function that sends one request and returns within ``timeout`` seconds.
     - ``rate``: requests per second after an injection or revert; 0 to send only one request per sample.
-    - ``group``: the workload whose Service receives the requests; empty for a configured URL.
+    - ``group``: the workload whose Service receives the requests; empty if the user configured the probe's URL.
     """
 
     template: Answer
@@ -82,8 +85,10 @@ class _Request(Struct, eq=False):
 class RequestStream(Struct):
     """Sends one probe's requests during one run, and summarises the responses. Thread-safe.
 
-    Each request has its own thread, so a slow response delays neither the schedule nor a safety probe. ``slowed``
-    explains why the stream stopped using the high rate. ``is_throttled`` is True if the latest response was a 429.
+    Each request runs in its own thread, so that a slow response cannot delay later requests or a safety probe.
+
+    - ``slowed``: why the request rate was lowered; empty if it was not.
+    - ``is_throttled``: true if the latest response was HTTP 429.
     """
 
     source: RequestSource
@@ -105,7 +110,7 @@ class RequestStream(Struct):
 
     @property
     def is_busy(self) -> bool:
-        """True if the stream is sending at the high rate, or has responses that are not yet part of a sample."""
+        """True if the stream is sending a burst of requests, or has requests that ``sample`` has not collected yet."""
         return self._is_sending or bool(self._unread)
 
     def measure_baseline(self, seconds: float) -> Answer | None:
@@ -134,7 +139,9 @@ class RequestStream(Struct):
             self._is_sending = False
 
     def sample(self) -> Answer | None:
-        """Summarise the responses since the last sample. At the low rate, first send one request and wait for it.
+        """Summarise the responses that have arrived since the previous call.
+
+        If the stream is idle, first send a single request and wait for its response.
 
         Return None if there are no new responses, or if all requests were rate-limited.
         """
@@ -199,7 +206,10 @@ class RequestStream(Struct):
         request.done.set()
 
     def _take(self, *, wait: bool) -> list[_Request]:
-        """Remove and return the finished and overdue requests, except for those that were throttled."""
+        """Remove the requests that have finished or timed out from the queue, and return them.
+
+        Requests that were rate-limited (HTTP 429) are discarded instead of returned.
+        """
         limit, taken = self.source.timeout + _OVERDUE, list[_Request]()
         for request in list(self._unread):
             if wait and not request.done.is_set():

@@ -55,7 +55,10 @@ class RequestTotals(Value):
 
     @property
     def times_text(self) -> str:
-        """A comparison of the response times with the baseline, plus the reason for any drop in the request rate."""
+        """The response times as text, such as ``p50 12 ms, p99 40 ms (baseline: 10 ms, 31 ms)``.
+
+        If the request rate had to be lowered, the reason is appended.
+        """
         times, baseline = self.times, self.baseline
         text = f"p50 {times.p50:g} ms, p99 {times.p99:g} ms" if times else ""
         if times and baseline:
@@ -83,7 +86,7 @@ def failures_text(totals: Sequence[RequestTotals]) -> str:
 
 
 def evidence_text(totals: Sequence[RequestTotals]) -> str:
-    """Summarise the measured requests as evidence for a pass.
+    """Describe how many requests were sent and how many failed, for the summary of a run that passed.
 
     Probes whose failures are tolerated are omitted, because they cannot fail a run.
     """
@@ -91,11 +94,12 @@ def evidence_text(totals: Sequence[RequestTotals]) -> str:
 
 
 def requests_to(group: str, totals: Iterable[RequestTotals], *, is_alone: bool) -> tuple[int, tuple[str, ...]]:
-    """Count the test requests that were sent to a workload, and return ``(count, probe names)``.
+    """Count the test requests that were sent to the workload ``group``, and return ``(count, probe names)``.
 
-    If requests were sent to the workload's own Service, only those are counted, and no probes are named. Otherwise,
-    requests from probes with a user-configured URL are counted, but only if the run affected no other workload
-    (``is_alone``), because there is no way to know which workload serves a URL.
+    If requests were sent to the workload's own Service, return their number and no names.
+
+    Otherwise, count the requests of the probes that have a user-configured URL, and return those probes' names. Such a
+    URL could belong to any workload, so these requests count only if the run affected no other workload (``is_alone``).
     """
     deciding = [each for each in totals if each.unit == "requests" and each.sent and not each.tolerated]
     if own := sum(each.sent for each in deciding if each.group == group):

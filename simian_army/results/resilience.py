@@ -49,20 +49,22 @@ class PastTest(Value):
 
 
 class OpenWeakness(Value):
-    """A weakness that no later test has ruled out. ``found`` is the latest test that revealed it."""
+    """A weakness that a resilience test revealed, and that no later test has shown to be fixed.
+
+    ``found`` is the most recent test that revealed it.
+    """
 
     weakness: Weakness
     found: PastTest
 
 
 class WorkloadTests(Struct):
-    """The test results of one workload.
+    """The resilience test results of one workload.
 
-    - ``latest``: each test's most recent pass or failure, keyed by test title. If a test has neither, this holds the
-      most recent attempt to run it.
-    - ``weaknesses``: the weaknesses, including exempt ones, keyed by test title and weakness id.
-    - ``last_run``, ``last_revision``: when the workload was last tested and at which revision, regardless of the
-      result.
+    - ``latest``: each test's most recent conclusive result, keyed by test title. For a test that has never passed or
+      failed, it holds the most recent attempt.
+    - ``weaknesses``: the weaknesses that the tests found, including exempt ones, keyed by test title and weakness id.
+    - ``last_run``, ``last_revision``: the time and the workload revision of the last test, whatever its result.
     """
 
     latest: dict[str, PastTest] = field(default_factory=dict)
@@ -88,7 +90,9 @@ class WorkloadTests(Struct):
 
 
 def read_tests(ledger: Ledger, cluster: str = "", since: datetime | None = None) -> Mapping[str, WorkloadTests]:
-    """Return the test history of each workload, by group. If ``cluster`` (a uid) is set, ignore other clusters.
+    """Return each workload's resilience test history, keyed by workload name.
+
+    If ``cluster`` (a uid) is set, tests in other clusters are ignored.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -97,7 +101,10 @@ def read_tests(ledger: Ledger, cluster: str = "", since: datetime | None = None)
 
 
 def summarize_tests(events: Iterable[AuditEvent], cluster: str = "") -> Mapping[str, WorkloadTests]:
-    """Build the test history of each workload from TESTED events in ledger order. See ``read_tests``."""
+    """Build each workload's resilience test history from TESTED events, which must be sorted oldest first.
+
+    The result is keyed by workload name. If ``cluster`` (a uid) is set, tests in other clusters are ignored.
+    """
     workloads: dict[str, WorkloadTests] = {}
     for event in events:
         data = ResilienceData.of(event)

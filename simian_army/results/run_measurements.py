@@ -1,8 +1,9 @@
 """Measure the steady state of each run before, during and after its faults, and act on the results.
 
-If a probe fails or returns no result during a fault, the run's faults are reverted immediately. Their outcomes (JUDGED
-events) are not written until the steady-state conclusion is known, because a broken steady state is a failure even if
-the groups recovered.
+If a probe fails or returns no result during a fault, the run's faults are reverted immediately.
+
+A fault that breaks the steady state counts as failed even if its workloads recover. So the faults' outcomes (JUDGED
+events) are not written to the ledger until measuring has finished.
 """
 
 from __future__ import annotations
@@ -40,8 +41,11 @@ from simian_army.results.measurements import (
 from simian_army.results.measuring import SteadyStateRecord, unknown_steady_state
 from simian_army.results.request_stream import RequestSource
 
-UNCOMPARED = Reason(Code.TAKEN_OVER, "the process exited during the metric comparison, and no other process resumed it")
-"""The reason given for ending a fault after a takeover: the new process cannot resume the run's metric comparison."""
+UNCOMPARED = Reason(Code.TAKEN_OVER, "the process comparing the metrics exited, and the comparison cannot be resumed")
+"""The reason given for ending a fault early when its process exited in the middle of a metric comparison.
+
+The process that takes over the fault cannot resume the comparison.
+"""
 
 
 class MeasuredRun(Struct):
@@ -89,11 +93,14 @@ class MeasureContext:
 
 
 class RunMeasurements(Struct):
-    """Measures the steady state of each run that has probes, a judge or ``traffic`` configured.
+    """Measures the steady state of each run that uses probes, a metric comparison (``judge``) or test ``traffic``.
 
-    - ``write`` writes events. ``revert_faults`` reverts a run's faults for the given reason.
-    - ``is_open`` returns whether a run has an active fault, and ``is_judged`` whether all of the run's outcomes are
-      known.
+    The caller supplies these callbacks:
+
+    - ``write`` writes events to the ledger.
+    - ``revert_faults`` reverts a run's faults for the given reason.
+    - ``is_open`` returns whether a run has an active fault.
+    - ``is_judged`` returns whether every fault in a run has an outcome.
     """
 
     context: MeasureContext
@@ -176,10 +183,10 @@ class RunMeasurements(Struct):
             run.record.speed_up()
 
     def resume(self, run: Run) -> Reason:
-        """Resume measuring a run that an earlier process started, if the ledger has measurements for that run.
+        """Resume measuring a run that an earlier process started. Call this before taking over the run's faults.
 
-        Call this before taking over the run's faults. Return why the faults must end immediately; empty if they may
-        continue.
+        Does nothing if the ledger has no measurements for the run. A metric comparison cannot be resumed, so if the run
+        had one, return a reason to end its faults immediately. Otherwise, return an empty reason.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -215,16 +222,19 @@ class RunMeasurements(Struct):
         self.speed_up(run_id)
 
     def take_over(self, run: Run, target: Target, ended: float) -> None:
-        """Record that one of this run's faults ended in an earlier process, at the time ``ended``."""
+        """Register a fault that had already ended when this process took over its run.
+
+        ``ended`` is when the fault ended, in monotonic seconds. The post-fault measurement is timed from then.
+        """
         with self._lock:
             if found := self._runs.get(run.id):
                 found.targets.setdefault(target.id, target)
                 found.ended = ended
 
     def keep(self, event: AuditEvent) -> bool:
-        """Delay a fault's JUDGED event until the run's steady-state conclusion is known.
+        """Buffer a fault's outcome (its JUDGED event) until it is known whether the run's steady state held.
 
-        Return False if the run is not measured.
+        Return False if the run is not being measured, in which case the caller must write the event itself.
         """
         with self._lock:
             run = self._runs.get(event.run)
@@ -234,7 +244,7 @@ class RunMeasurements(Struct):
             return True
 
     def kept(self) -> set[tuple[str, str]]:
-        """Return the run id and target id of each fault whose JUDGED event awaits the steady-state conclusion."""
+        """Return the ``(run id, target id)`` of each fault whose outcome is buffered until measuring has finished."""
         with self._lock:
             return {(run_id, target) for run_id, run in self._runs.items() for target in run.outcomes}
 
@@ -252,9 +262,9 @@ class RunMeasurements(Struct):
             return [run.record.run.id for run in due]
 
     def measure(self, run_id: str) -> None:
-        """Run the probes of a run once.
+        """Take one sample from each of a run's probes.
 
-        Revert the run's faults if a probe fails, and conclude the run once measuring is done.
+        If a probe fails, revert the run's faults. If no more samples are needed, record whether the steady state held.
         """
         run = self._runs[run_id]
         try:
@@ -276,9 +286,10 @@ class RunMeasurements(Struct):
             run.measuring = False
 
     def close(self) -> None:
-        """Save all samples, and conclude each run in which every fault has an outcome.
+        """Save all samples to the ledger before the process exits.
 
-        The remaining runs are left to the process that takes over their faults.
+        If all of a run's faults have an outcome, also record the run's steady-state result. Other runs are left for the
+        next process to finish.
         """
         for run_id, run in list(self._runs.items()):
             run.record.close()
@@ -288,7 +299,7 @@ class RunMeasurements(Struct):
                 self.write(*run.record.events(now=True))
 
     def _conclude(self, run: MeasuredRun, unfinished: str = "") -> None:
-        """Write the run's delayed JUDGED events, followed by its steady-state conclusion."""
+        """Finish measuring a run: write its faults' buffered outcomes to the ledger, then its steady-state result."""
         record, earlier = run.record, list[Measurement]()
         if run.taken_over:
             try:
@@ -317,9 +328,10 @@ def _ask_nothing(_targets: Sequence[Target]) -> Sequence[Answer]:
 
 
 def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Conclusion:
-    """Combine a conclusion with the measurements of the process that started the run.
+    """Adjust the steady-state result of a run that was taken over, using the previous process's measurements.
 
-    The result is at best inconclusive, because nothing was measured during the handover.
+    The result is ``broken`` if either process saw a probe fail. Otherwise it is ``inconclusive``, because nothing was
+    measured during the handover.
     """
     bad = {
         item.probe: item.detail
@@ -341,7 +353,10 @@ def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Con
 
 
 def _with_conclusion(event: AuditEvent, conclusion: Conclusion) -> AuditEvent:
-    """Adjust a fault's outcome according to whether the steady state held."""
+    """Return a fault's outcome event, updated with the steady-state result.
+
+    If the steady state was broken, the fault fails. If the steady state is unknown, a pass becomes inconclusive.
+    """
     data = OutcomeData.of(event)
     if conclusion.result == "broken":
         is_new = data.outcome == BAD and data.coded_detail.code is not Code.STEADY_STATE_BROKEN

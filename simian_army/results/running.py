@@ -69,6 +69,9 @@ def _recovers_until(fault: FaultRecord) -> datetime:
 
 
 def _is_beginning(run: RunRecord, now: datetime) -> bool:
-    """Return True if the run started recently and may still inject faults, but has no injected or pending fault."""
+    """Return True if the run started recently and appears to be still preparing its first fault.
+
+    A run whose fault is already waiting for approval does not count.
+    """
     is_new = run.began is not None and now - run.began < BEGINNING
     return is_new and not (run.injected or run.would_be_injected or run.pending or run.all_injected or run.reports)

@@ -1,4 +1,4 @@
-"""Decide the result of one run. Commands, reports, metrics and notifications only display this result."""
+"""Decide the result of one run. Commands, reports, metrics and notifications all take the result from here."""
 
 from __future__ import annotations
 
@@ -48,9 +48,9 @@ def _monkey_result(run: RunRecord) -> Result:
 
 
 def _tests_result(run: RunRecord) -> Result:
-    """Return the overall result of a run's resilience tests.
+    """Return the overall result of a run's resilience tests, which is the worst result among the tested workloads.
 
-    Untested workloads are ignored, unless no workload was tested.
+    The result is ``not tested`` only if none of the workloads could be tested.
     """
     results = [(fault.name, fault_result(fault)) for fault in run.injected]
     if len(results) == 1:

@@ -25,13 +25,17 @@ if TYPE_CHECKING:
     from simian_army.core.amounts import Amount
 
 SPAN, WIDER = 1_000, 8
-"""The number of ledger rows to read at first, and the factor by which to widen the range if that is not enough."""
+"""How much of the ledger to read when computing a monkey's current stage from its past runs.
+
+Reading starts with ``SPAN`` rows. If they are not enough to determine the stage, the range is multiplied by ``WIDER``.
+"""
 
 
 class RunOutcome(NamedTuple):
-    """The outcome of a run, which is clean if every fault was reverted and every group recovered in time.
+    """Whether a run passed, for deciding if its monkey may select more targets.
 
-    ``seq`` is the ledger row at which the outcome became known.
+    - ``clean``: true if every fault was reverted and every workload recovered in time.
+    - ``seq``: the number of the ledger row at which the outcome became known.
     """
 
     run: str
@@ -40,9 +44,11 @@ class RunOutcome(NamedTuple):
 
 
 class StagePosition(Value):
-    """A monkey's progress through its stages.
+    """A monkey's progress through the stages that gradually raise its target limit.
 
-    ``stage`` is zero-based, ``clean_runs`` counts consecutive passes at that stage, and ``why`` explains the last move.
+    - ``stage``: the index of the current stage, starting at 0.
+    - ``clean_runs``: the number of consecutive runs that have passed at this stage.
+    - ``why``: an explanation of why the monkey is at this stage.
     """
 
     stage: int
@@ -57,14 +63,18 @@ UNCHANGED = StagePosition(0, 0, "still at the initial stage")
 class Stages(Value):
     """The settings for gradually increasing the number of targets that a monkey selects.
 
-    ``steps`` holds each stage's target limit, smallest first. Advancing takes ``widen_after`` consecutive passes.
+    ``steps`` holds each stage's target limit, smallest first. The monkey moves to the next stage once ``widen_after``
+    consecutive runs have passed.
     """
 
     steps: tuple[Amount, ...]
     widen_after: int
 
     def at(self, results: Iterable[RunOutcome], before: StagePosition = UNCHANGED) -> StagePosition:
-        """Return the stage reached by applying these run outcomes in order, starting from ``before``."""
+        """Return the stage that a monkey reaches after these runs, if it starts at ``before``.
+
+        Each failure moves it down one stage, and ``widen_after`` consecutive passes move it up one stage.
+        """
         stage, clean_runs, why = before.stage, before.clean_runs, before.why
         for run, clean, _ in results:
             clean_runs = clean_runs + 1 if clean else 0
@@ -75,15 +85,16 @@ class Stages(Value):
                 stage, clean_runs, why = (
                     stage + 1,
                     0,
-                    f"advanced after {self.widen_after} passing runs, most recently {run}",
+                    f"moved up one stage after {self.widen_after} passing runs, ending with run {run}",
                 )
         return StagePosition(stage, clean_runs, why)
 
 
 class Exposure(Value):
-    """The maximum number of targets for one run, or None if there is no limit.
+    """The limit on how many targets a run may select, as set by its monkey's current stage.
 
-    ``stage`` is the number of the stage that set the limit, starting at 1, and ``of`` is the total number of stages.
+    ``limit`` is None if there is no limit. ``stage`` (starting at 1) and ``of`` give the position, as in "stage 2 of
+    3".
     """
 
     limit: int | None = None
@@ -96,7 +107,7 @@ class Exposure(Value):
         return want if self.limit is None else min(want, self.limit)
 
     def as_json(self) -> dict[str, object] | None:
-        """Return the target limit and its stage as event data, or None if there is no limit."""
+        """Return the fields as a dictionary to store in a ledger event, or None if the run has no target limit."""
         return (
             None if self.limit is None else {"stage": self.stage, "of": self.of, "limit": self.limit, "why": self.why}
         )
@@ -120,11 +131,13 @@ def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Ex
 
 
 def run_outcomes(judged: Sequence[AuditEvent], pending: Collection[str]) -> list[RunOutcome]:
-    """Return the outcome of each run, in the order in which the outcomes became known.
+    """Derive each run's outcome from those of its faults, and sort the runs by when their outcome became known.
 
-    A run fails as soon as one of its faults fails. It is clean once all of its faults have passed, which cannot be
-    known while the run is in ``pending``. Runs with an inconclusive fault are omitted, unless they failed. ``judged``
-    holds the JUDGED events, and ``pending`` holds run IDs.
+    ``judged`` holds the faults' JUDGED events, and ``pending`` holds the IDs of the runs that are still waiting for a
+    fault's outcome.
+
+    A run fails as soon as one of its faults fails, and passes once all of them have passed. Runs that have done
+    neither, because they are pending or had an inconclusive fault, are omitted.
     """
     bad: dict[str, int] = {}
     clean: dict[str, int] = {}
@@ -148,8 +161,9 @@ def run_outcomes(judged: Sequence[AuditEvent], pending: Collection[str]) -> list
 class StageTracker(Struct):
     """Computes how many targets a monkey's next run may affect, based on the results of its earlier runs.
 
-    - ``stages``: the settings for gradually raising the target limit, by monkey name. Other monkeys have no limit.
-    - ``span``: how many ledger rows to read at first, both before and after the monkey's last failure.
+    - ``stages``: the settings for gradually raising the target limit, by monkey name. A monkey that is not listed has
+      no limit.
+    - ``span``: the initial number of ledger rows to read on each side of the monkey's last failure.
     - ``cluster_uid``: the current cluster. Runs in other clusters are ignored.
     """
 
@@ -161,7 +175,7 @@ class StageTracker(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def of(self, entry: str, eligible: int) -> Exposure:
-        """Return the limit for the monkey's next run, given the number of eligible targets.
+        """Return how many of the ``eligible`` targets the monkey named ``entry`` may select in its next run.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -177,10 +191,12 @@ class StageTracker(Struct):
 
 
 class RowRange(Value):
-    """The ledger rows that are read to determine a monkey's stage.
+    """The two ranges of ledger rows that are read to compute a monkey's current target limit.
 
-    They consist of a window around the last failure (``after < row <= to``), and all rows added since the ledger was
-    first read (``row > newer``). The rows in between contain no failed runs.
+    - ``after < row <= to``: the rows around the monkey's last failure.
+    - ``row > newer``: the rows that were added after the ledger was first read.
+
+    The rows between the two ranges are skipped. They contain no failed runs.
     """
 
     after: int
@@ -192,7 +208,10 @@ class RowRange(Value):
 
 
 class DecidingRuns(Struct):
-    """Reads just enough of a monkey's run history to determine its stage. ``_rows`` tracks the ledger rows read."""
+    """Reads just enough of a monkey's run history to determine its stage, which sets how many targets it may select.
+
+    ``_rows`` records which ledger rows have been read so far.
+    """
 
     ledger: Ledger
     entry: str
@@ -205,7 +224,10 @@ class DecidingRuns(Struct):
     _outcomes: dict[int, AuditEvent] = field(default_factory=dict)  # of all faults of these runs, by row
 
     def results(self, pending: Collection[str]) -> Sequence[RunOutcome]:
-        """Return the runs' outcomes in order. ``pending`` lists the runs with a fault that has no outcome yet."""
+        """Return the outcomes of the runs that determine the monkey's current stage, oldest first.
+
+        ``pending`` holds the IDs of the runs that are still waiting for a fault's outcome.
+        """
         if self._rows is None:
             newest = self.ledger.last_seq()  # read first, so that any later bad outcome is in a newer row
             self._last_bad, self._read_to = self.ledger.last_bad_outcome(self.entry), newest
@@ -223,9 +245,9 @@ class DecidingRuns(Struct):
         return rows
 
     def _read(self, after: int, to: int | None = None) -> Collection[int]:
-        """Find the monkey's runs that recorded a fault outcome in this range of ledger rows, and cache their outcomes.
+        """Load the monkey's fault outcomes from this range of ledger rows into the cache, and return their row numbers.
 
-        Outcomes of those runs that lie outside the range are cached too. Return the row numbers of all outcomes read.
+        Runs are always loaded in full: if one of a run's outcomes is in the range, its other outcomes are included too.
         """
         outcomes = {event.seq: event for event in self.ledger.outcomes(self.entry, after=after, to=to)}
         self._outcomes |= outcomes
@@ -240,7 +262,7 @@ class DecidingRuns(Struct):
         return [result for result in results if result.seq in rows]
 
     def _is_decided(self, rows: RowRange, results: Sequence[RunOutcome]) -> bool:
-        """Return True if reading more runs could not change the monkey's stage or the reason for that stage."""
+        """Return True if enough run history has been read to know which stage the monkey is at, and why."""
         last_stage = len(self.stages.steps) - 1
         # Any other starting stage leads to a result between the results from these two.
         lowest, highest = StagePosition(0, 0, ""), StagePosition(last_stage, 0, "")

@@ -29,7 +29,7 @@ REASONS: dict[State, str] = {
     "failed": "{fault} (run {run}) failed at {time}, and no analysis has been recorded: {detail}",
 }
 
-ANALYSE = "To unblock releases (including one that fixes the problem), record the cause and remedy", "analyse {}"
+ANALYSE = "Before you can release, even to fix this failure, record its cause and remedy", "analyse {}"
 NEXT_STEPS: dict[State, tuple[str, str]] = {
     "held": ("Wait until the fault ends, or revert it now", "revert {}"),
     "stuck": (
@@ -38,7 +38,7 @@ NEXT_STEPS: dict[State, tuple[str, str]] = {
     ),
     "recorded": ("To revert the fault and verify the result", "revert {}"),
     "recovering": (
-        "Wait for the result. Only a running agent can observe the recovery. To check whether an agent is running",
+        "Wait for the agent to confirm that the workload has recovered. To check that the agent is running",
         "status",
     ),
     "unchecked": ANALYSE,
@@ -111,7 +111,7 @@ def read_waits(ledger: SqlLedger, recorded: Iterable[HeldFault], now: datetime, 
 
 
 def groups_in(intent: AuditEvent) -> tuple[str, ...]:
-    """Return the target's group and the groups in the fault's blast radius, as recorded in an INTENDED event."""
+    """Return the workload that a fault targets and any others that it affects, given the fault's INTENDED event."""
     data = IntentData.of(intent)
     return _distinct(data.group, *data.reached, *data.undisturbed)
 
@@ -135,11 +135,13 @@ def _of_record(held: HeldFault) -> ReleaseWait:
 def _recovering(
     ledger: SqlLedger, faults: Sequence[tuple[AuditEvent, AuditEvent | None]], now: datetime
 ) -> Iterator[ReleaseWait]:
-    """Yield a release blocker for each fault that has no outcome yet. ``faults`` holds (intent, end) event pairs.
+    """Yield a release blocker for each fault whose workloads have not yet been seen to recover or fail.
 
-    An outcome may never be recorded, for example if a pod never comes back or no agent is running. Therefore, once the
-    recovery limit has passed, analysing the run unblocks the release. Without this rule, a fix for the problem could
-    never be released.
+    ``faults`` holds the events that started and ended each fault.
+
+    The outcome may never be recorded, for example if a pod never comes back or no agent is running. That would block
+    even the release that fixes the problem, so once the recovery time limit has passed, a user can lift the block with
+    ``simian analyse``.
     """
     runs = {intent.run for intent, _ in faults}
     judged = {(event.run, event.target) for event in ledger.read_runs(runs, Phase.JUDGED)}

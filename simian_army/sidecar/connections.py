@@ -30,7 +30,7 @@ class Connection(Value):
 
 
 def read_connections(folder: Path) -> list[Connection]:
-    """Return this pod's connections that are still open at this end."""
+    """Return this pod's open TCP connections, including those that only the peer has closed."""
     connections = []
     for name in ("tcp", "tcp6"):
         with suppress(FileNotFoundError):  # a machine without IPv6
@@ -56,9 +56,10 @@ def _port(address: str) -> int:
 def find_hanging(folder: Path, ports: Iterable[ProxiedPort], clock: Clock) -> set[str]:
     """Return the names of the proxies on which toxiproxy could hang if a toxic were removed now.
 
-    A proxy is at risk if one of its clients has disconnected or is not reading the response. The connections are
-    checked three times, because a slow reader appears blocked only some of the time. Even a client that disconnected
-    normally after its response counts, because it looks the same as one that gave up.
+    A proxy is at risk if one of its clients has disconnected or has stopped reading. Every disconnect counts, because a
+    client that finished normally looks the same as one that gave up.
+
+    The connections are checked three times, because a single check can miss a client that reads slowly.
     """
     hanging = set[str]()
     for number in range(3):

@@ -69,7 +69,8 @@ class Ending:
     def check(self, *, unused: bool) -> str:
         """Return why the fault is over, or an empty string if it is not.
 
-        An ``unused`` pod has never had a connection, so it slows nothing down and needs no heartbeat from the agent.
+        A fault normally ends if the agent stops sending heartbeats. That rule is skipped if no client has connected to
+        this pod yet (``unused``), because the pod is not slowing anything down.
         """
         now = self._clock.monotonic()
         with suppress(OSError):

@@ -31,7 +31,7 @@ from simian_army.sidecar.upstreams import Upstreams
 
 
 def main() -> None:
-    """Read the spec from the environment, and forward until SIGTERM."""
+    """Read the ``SidecarSpec`` from the environment, and forward connections until SIGTERM is received."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     # each client needs two file descriptors, and some nodes default to 1024
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
@@ -149,8 +149,8 @@ class _Side(asyncio.BufferedProtocol):
 class _Client(_Side):
     """The client's side of a relayed connection.
 
-    If the client is a sidecar that is measuring response times, it first receives ``100 Proxied``, so that it knows
-    that its request went through a proxy pod.
+    A sidecar's test request gets the interim response ``100 Proxied`` ahead of the real one. This lets the sidecar
+    verify that the request went through a proxy pod.
     """
 
     is_new = True

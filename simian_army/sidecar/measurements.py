@@ -20,10 +20,10 @@ _ROUND_TRIPS = 4  # in a request over TLS; each one is delayed
 class Requests(Protocol):
     """Sends the requests that measure the response time of a Service or an external host.
 
-    - ``before``, ``after``: how many requests to send before and after the fault. ``pause``: the seconds between
-      requests during the fault.
-    - ``must_answer``: if True, the Service or host must respond before the fault, or this pod will not accept traffic.
-    - ``accepted``: how many connections this pod has accepted for these requests.
+    - ``before``, ``after``: how many requests to send before and after the fault.
+    - ``pause``: the interval between requests during the fault, in seconds.
+    - ``must_answer``: if True, this pod becomes ready only if the Service or host responds before the fault.
+    - ``accepted``: how many of this pod's incoming connections came from these requests rather than from real clients.
     """
 
     before: int

@@ -31,7 +31,7 @@ class ServiceRequests:
         return send_request(self._request, self._seconds)
 
     def send_past(self) -> bool | None:
-        """Send a request directly to the Service's pods."""
+        """Send a request directly to the application's pods, bypassing the proxy pods that inject the fault."""
         return send_request(self._past, self._seconds)
 
 
@@ -107,10 +107,11 @@ def _past_service(spec: SidecarSpec, request: ServiceRequest) -> ServiceRequest:
 class HostGreetings:
     """Measures how long an external host takes to send its first bytes on a new connection.
 
-    ``send`` connects through this pod's toxiproxy, and ``send_past`` bypasses toxiproxy.
+    ``send`` connects through this pod's toxiproxy, and ``send_past`` bypasses it. Both go through the forwarder, which
+    blocks addresses inside the cluster.
 
-    These connections always go through the forwarder, which blocks addresses inside the cluster. ``accepted`` counts
-    the connections that toxiproxy and the forwarder have accepted for these measurements.
+    ``accepted`` counts the connections that these measurements make to toxiproxy and the forwarder, so that they are
+    not mistaken for client traffic.
     """
 
     before, after, pause = 5, 5, 5.0  # few and infrequent, because it is a third party's server

@@ -20,13 +20,13 @@ import msgspec
 from simian_army.core.values import Value, replace
 
 SPEC_VARIABLE = "SIMIAN_SIDECAR"
-"""The environment variable that holds the spec as JSON."""
+"""The environment variable that holds the sidecar's configuration (a ``SidecarSpec``) as JSON."""
 
 ANNOTATIONS_FILE = "/etc/simian-sidecar/annotations"
 """The file in which the downward API exposes the pod's annotations."""
 
 FOLDER = "/run/simian-sidecar"
-"""An emptyDir in which the sidecar saves its progress, so that it survives a container restart."""
+"""The emptyDir volume in which the sidecar saves its state, so that the state survives a container restart."""
 
 READY = f"{FOLDER}/ready"
 """A file that exists while the pod can accept connections, both during and after the fault."""
@@ -50,7 +50,7 @@ until their cached DNS records expire.
 
 
 MEASURING = b"\r\nUser-Agent: simian-army\r\n"
-"""The header that identifies a sidecar's measuring request. No other request contains it."""
+"""The HTTP header that distinguishes the sidecar's own test requests from real client traffic."""
 
 PROXIED = b"HTTP/1.1 100 Proxied\r\n\r\n"
 """An interim HTTP response that lets a sidecar detect that its test request went through a proxy pod.
@@ -129,7 +129,7 @@ class SidecarSpec(Value):
 
 
 def read_spec() -> SidecarSpec:
-    """Read the spec from the environment, and exit if it is missing."""
+    """Read the sidecar's configuration from the environment. Exit the process if it is missing or invalid."""
     try:
         return msgspec.json.decode(os.environ.get(SPEC_VARIABLE, ""), type=SidecarSpec)
     except msgspec.DecodeError as error:
@@ -178,7 +178,10 @@ FIRST_PORT = 28474
 
 
 def forwarded_ports(ports: Sequence[ProxiedPort], first_port: int = FIRST_PORT) -> tuple[ProxiedPort, ...]:
-    """Return the ports as configured in toxiproxy, with the forwarder's address as the upstream."""
+    """Return copies of ``ports`` that make toxiproxy connect to the local forwarder instead of the real upstreams.
+
+    Each copy points to its own port on 127.0.0.1, numbered from ``first_port``.
+    """
     listened = {port.listen for port in ports}
     free = (number for number in range(first_port, 65536) if number not in listened)
     return tuple(replace(port, upstream=f"127.0.0.1:{number}") for port, number in zip(ports, free, strict=False))

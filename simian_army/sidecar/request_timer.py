@@ -17,9 +17,10 @@ KEPT = 100
 """The number of recent requests that a measurement covers."""
 
 Send: TypeAlias = Callable[[], bool | None]
-"""Sends a request and waits for the response. Returns whether it went through a proxy pod, or None if unknown.
+"""A function that sends one request and waits for the response.
 
-Raises OSError or http.client.HTTPException if it fails.
+It returns whether the request went through a proxy pod, or None if that is unknown. If the request fails, it raises
+OSError or http.client.HTTPException.
 """
 
 _MAX_OPEN = 30

@@ -34,7 +34,10 @@ REFUSED, RESET, TIMEOUT, NOT_HTTP = "connection refused", "connection closed", "
 THROTTLED = "HTTP 429"
 
 READY_SOCKET = "\0simian-test"
-"""An abstract Unix socket that exists once the forwarder listens. The application starts only after that."""
+"""The abstract Unix socket that the sidecar binds to signal that it is ready to forward connections.
+
+The application's container does not start until this socket exists.
+"""
 
 
 class Route(TypedDict):
@@ -73,7 +76,7 @@ class Step(TypedDict):
 
 
 class Tick(TypedDict):
-    """The measurements since the previous tick. Times are Unix times on the node.
+    """One periodic report from the sidecar, with its latest measurements. Times are Unix times on the node.
 
     - ``step``, ``step_began``: the number of the current step, and when it took effect.
     - ``requests``: the start time, end time and error of each finished request; the error is empty on success.
@@ -115,7 +118,10 @@ class Client:
         task.add_done_callback(self.pending.pop)
 
     def cancel(self) -> None:
-        """Cancel all unfinished requests except the current task's, and leave them out of the measurements."""
+        """Cancel the requests in flight, and leave them out of the measurements.
+
+        If this is called from a request's own task, that request is not cancelled.
+        """
         for task in self.pending.keys() - {asyncio.current_task()}:
             task.cancel()
 
@@ -266,7 +272,10 @@ def _reset(writer: asyncio.StreamWriter) -> None:
 
 
 class Sidecar:
-    """Runs each ``Step`` that ``read_step`` returns as JSON, and passes each ``Tick`` to ``emit`` as a JSON line."""
+    """Carries out the steps of a resilience test and reports the measurements.
+
+    ``read_step`` returns the current ``Step`` as JSON. ``emit`` receives each report (a ``Tick``) as a line of JSON.
+    """
 
     def __init__(self, host: str, spec: Spec, read_step: Callable[[], str], emit: Callable[[str], None]) -> None:
         self.client, self.forwarder = Client(host, spec), Forwarder(spec["routes"])

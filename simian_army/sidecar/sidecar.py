@@ -101,7 +101,7 @@ class Sidecar:
         self._api.close()
 
     def step(self, *, deleted: bool = False) -> bool:
-        """Run one iteration of the loop. Return False once the deleted pod may exit."""
+        """Run the control loop once. Return False if the pod is being deleted and the sidecar can now exit."""
         if deleted and self._deleted_at is None:
             self._deleted_at = self._clock.monotonic()
         self._end_if_over()
@@ -161,8 +161,9 @@ class Sidecar:
     def _end_toxics(self) -> None:
         """Disable the toxics, so that traffic flows normally again.
 
-        Removing a toxic can make toxiproxy hang. So while clients may still connect, short delays are set to zero
-        instead, and proxies that are at risk of hanging are deleted, to be recreated without toxics.
+        Removing a toxic can make toxiproxy hang, so two workarounds apply while clients may still connect. A toxic that
+        adds a short delay has its delay set to zero instead of being removed. A proxy that is at risk of hanging is
+        deleted, and later recreated without toxics.
         """
         toxics = read_toxics(self._api)
         if self._is_bypassed:

@@ -103,9 +103,10 @@ class Upstreams:
             raise OSError(f"{upstream} cannot be reached from the proxy pod: {error}") from error
 
     async def check(self, upstreams: Iterable[str]) -> None:
-        """Connect to each upstream once.
+        """Check that each upstream is reachable by connecting to it once.
 
-        Clients find an external host's proxy pods through cluster DNS, so for such a host, check cluster DNS first.
+        If the upstream is an external host, first check that cluster DNS works, because that is how clients are
+        redirected from the host to the proxy pods.
 
         Raises:
             OSError: an upstream is unreachable, or the cluster DNS lookup failed.
@@ -143,10 +144,10 @@ class Upstreams:
 
 
 async def _connect_to_service(address: str, port: int) -> socket.socket:
-    """Connect to one of a Service's pods, with retries because each attempt may reach a different pod.
+    """Connect to one of a Service's pods, retrying on failure because the next attempt may reach a different pod.
 
-    A vanished pod does not respond, or its node reports no route to it. A starting or terminating pod may refuse the
-    connection.
+    An attempt can time out or fail with "no route to host" if the pod no longer exists. It can be refused if the pod is
+    starting or terminating.
     """
     refusals = 0
     for _ in range(SERVICE_ATTEMPTS):

@@ -126,7 +126,7 @@ class CloudWorld:
         }
 
     def marks(self) -> list[tuple[str, str]]:
-        """Return ``(resource name, run ID)`` for each fault mark on an instance, group or sample resource."""
+        """Return ``(resource name, run ID)`` for each mark, such as a tag, that a fault left in the mock account."""
         tagged = [
             (item.get("InstanceId") or item["AutoScalingGroupName"], _tags(item))
             for item in self._instances_and_groups()
@@ -146,7 +146,7 @@ class CloudWorld:
         return [(request,) for name in actions for request in (name, *_ALSO_NEEDED.get(name, ()))]
 
     def always(self) -> Collection[tuple[str, ...]]:
-        """Return the permissions needed to find and read targets."""
+        """Return the IAM actions that every installation is granted, so that it can find and read targets."""
         kinds = {samples.kind for samples in self._samples.values()} & {*RESOURCES}
         return _GRANTED_TO_EVERY_FLEET | {(action,) for kind in kinds for action in RESOURCES[kind].trial_reads}
 
@@ -170,7 +170,7 @@ class CloudWorld:
         self._tag(target, {"theirs": FOREIGN_VALUE})
 
     def remove(self, target: Target) -> None:
-        """Terminate the instance, or delete the group with its members."""
+        """Delete the target. If it is an Auto Scaling Group, its instances are terminated too."""
         if samples := self._made_by.get(target.id):
             samples.remove(target)
         elif target.kind == "instance":
@@ -179,7 +179,7 @@ class CloudWorld:
             self._scaling.delete_auto_scaling_group(AutoScalingGroupName=target.name, ForceDelete=True)
 
     def clear(self, target: Target) -> None:
-        """Delete the target, its group and every schedule."""
+        """Clean up after a test: delete the target, its Auto Scaling Group if any, and all EventBridge schedules."""
         if samples := self._made_by.pop(target.id, None):
             samples.remove(target)
         group_name = self._groups_of.pop(target.id, "")

@@ -58,7 +58,10 @@ CHECKS = (
     ConformanceCheck("other_place", places.check_other_place, held=True),
     ConformanceCheck("timeouts", crashes.check_timeouts),
 )
-"""All checks, in the order of a fault's lifecycle. The table in docs/guides/plug-ins.md shows their docstrings."""
+"""All conformance checks, in the order of a fault's lifecycle.
+
+The docstrings of the check functions are published in a table in docs/guides/plug-ins.md.
+"""
 
 
 class FaultCase(RenamedValue):

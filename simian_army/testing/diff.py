@@ -71,10 +71,10 @@ def _item_name(item: Any) -> str:
 
 
 def change_again(before: Any, now: Any) -> Any:
-    """Simulate another writer: return ``now`` with a new value in every field that differs from ``before``.
+    """Simulate another writer who overwrites every field that changed between the snapshots ``before`` and ``now``.
 
-    The new value differs from both snapshots. That is impossible for a boolean, so a boolean is reset to its original
-    value.
+    Return a copy of ``now`` in which each of those fields has a third value. A boolean has no third value, so it is
+    reset to its value in ``before``.
     """
     if before == now:
         return now

@@ -114,7 +114,7 @@ class KubernetesWorld:
         return list(self._server.asked)
 
     def always(self) -> Collection[tuple[str, ...]]:
-        """Return the permissions needed to find and read targets and marks."""
+        """Return the permissions that every installation is granted, so that it can find and read targets and marks."""
         return _GRANTED_TO_EVERY_FLEET
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:

@@ -64,8 +64,10 @@ def require_evidence(result: Evidence) -> Evidence:
 class FaultHarness(RenamedValue):
     """Creates faults of one kind on a test platform (``world``), and drives them through their lifecycle.
 
-    ``make`` is the fault kind's class, and ``params`` are the fault parameters. ``target_kind`` overrides the target
-    kind that the class declares. ``others`` holds the harnesses for the class's other test cases.
+    - ``make``: the class that implements the fault kind.
+    - ``params``: the fault's parameters in this test case.
+    - ``target_kind``: the kind of target to create, if different from the one that the class declares.
+    - ``others``: one harness for each additional test case of the same fault kind.
     """
 
     make: Callable[[Any], FaultKind]
@@ -93,13 +95,13 @@ class FaultHarness(RenamedValue):
         return self.targets[-1]
 
     def fault(self, target: Target | None = None) -> Fault:
-        """Return an unprepared fault on ``target``, or on a new target by default."""
+        """Build a fault for ``target`` without calling ``prepare``. If no target is given, a new one is created."""
         kind = self.kind()
         fault = Fault(kind.name, target or self.target(), self.params, hold=HOLD)
         return replace(fault, others=self._also_affected(kind, fault))
 
     def prepared(self, target: Target | None = None) -> Fault:
-        """Return a prepared fault, which carries the undo data from ``prepare``."""
+        """Build a fault, call the fault kind's ``prepare`` method, and return the fault with its undo data."""
         fault = self.fault(target)
         kind = self.kind()
         undo = kind.prepare(fault)
@@ -152,7 +154,7 @@ class FaultHarness(RenamedValue):
         return self.settled(try_once)
 
     def settled(self, ask: Callable[[], Evidence]) -> Evidence:
-        """Call ``ask`` again while its result is in progress, for up to ``TIME_LIMIT``. Return the last result."""
+        """Poll ``ask`` until its operation has finished or ``TIME_LIMIT`` expires, and return the last result."""
         deadline = self.clock.monotonic() + TIME_LIMIT
         while (result := require_evidence(ask())).under_way and not result.holds and self.clock.monotonic() < deadline:
             self.clock.wait(threading.Event(), _POLL_INTERVAL)

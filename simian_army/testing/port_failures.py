@@ -59,11 +59,11 @@ class CallWatcher:
     dead: bool = False
 
     def wrap(self, port: Any) -> Any:
-        """Return a proxy for the port that routes its calls through this watcher."""
+        """Wrap a platform client (``port``), so that this watcher can record its calls and make them fail."""
         return _WatchedPort(port, self)
 
     def call(self, name: str, method: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """Make one call, or simulate the failure if this is the chosen call."""
+        """Record a call to the platform and execute it, simulating a failure if this is the call selected by ``at``."""
         if self.dead:
             raise ProcessDied
         number = len(self.calls)
@@ -92,7 +92,10 @@ class CallWatcher:
 
 
 class _WatchedPort:
-    """A proxy that routes a port's calls through a watcher, and wraps any ports that those calls return."""
+    """Wraps a platform client (a port), so that every method call goes through a ``CallWatcher``.
+
+    If a method returns another client, that client is wrapped too.
+    """
 
     def __init__(self, port: Any, watcher: CallWatcher) -> None:
         self._port, self._watcher = port, watcher

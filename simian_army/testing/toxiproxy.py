@@ -73,11 +73,11 @@ class LinkWorld:
         return sum(write.code < 300 and write.user_agent != _ADMIN_AGENT for write in self._server.writes)
 
     def asked(self) -> list[tuple[str, ...]]:
-        """Return the permissions that the requests required: none, because toxiproxy has no access control."""
+        """Return the permissions used so far. The list is always empty, because toxiproxy has no access control."""
         return []
 
     def always(self) -> Collection[tuple[str, ...]]:
-        """Return an empty tuple, because toxiproxy has no permissions."""
+        """Return the permissions that are always granted. There are none, because toxiproxy has no access control."""
         return ()
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:

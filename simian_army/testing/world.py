@@ -102,7 +102,11 @@ class OtherPlace(Value):
 
 @runtime_checkable
 class HasOtherPlaces(Protocol):
-    """A ``World`` that supports the ``other_place`` check. For any other ``World``, that check passes trivially."""
+    """A test environment that can also connect to a second cluster, account or server.
+
+    The ``other_place`` check uses this to attempt a revert in the wrong location. That check always passes for a
+    ``World`` that does not implement this protocol.
+    """
 
     def other_places(self, target: Target) -> AbstractContextManager[Sequence[OtherPlace]]:
         """Connect to other clusters, accounts or servers, which may have an object with the same name as the target."""

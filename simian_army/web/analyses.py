@@ -16,13 +16,14 @@ MAX_ANALYSES = 1000
 """The maximum number of rollouts to track per comparison. Beyond that, the least recently polled one is dropped."""
 
 WARN_EVERY = 600.0
-"""Seconds between warnings about a step that is still inconclusive."""
+"""How often to log a warning while the canary analysis of a rollout step remains inconclusive, in seconds."""
 
 
 class Analysis(Struct):
-    """One attempt to roll out a revision. Times are Unix timestamps.
+    """The state of the canary analysis for one attempt to roll out a revision. Times are Unix timestamps.
 
-    ``ended_with`` is the verdict that the rollout tool acted on. It is cleared when the next step or attempt starts.
+    ``ended_with`` is the verdict that Argo Rollouts or Flagger acted on. It is reset to None when the next step or
+    attempt starts.
     """
 
     revision: str
@@ -33,7 +34,10 @@ class Analysis(Struct):
     warned: float = 0.0
 
     def should_warn(self, now: float) -> bool:
-        """Return whether it is time to warn that this step is still inconclusive. If so, reset the warning timer."""
+        """Return True if it is time to warn that the canary analysis of the current rollout step is still inconclusive.
+
+        This returns True at most once every ``WARN_EVERY`` seconds.
+        """
         is_due = now - max(self.step_began, self.warned) >= WARN_EVERY
         if is_due:
             self.warned = now
@@ -46,10 +50,11 @@ class Analyses(Struct):
     _current: dict[Hashable, Analysis] = field(default_factory=dict)
 
     def poll(self, rollout: Hashable, now: float, *, revision: str | None = None, step: str | None = None) -> Analysis:
-        """Return the state of a rollout's current attempt, starting a new attempt or step if the last one has ended.
+        """Return a rollout's current canary analysis, starting a new one if the last attempt or step has ended.
 
-        Pass ``revision`` if the rollout tool reuses one release name for every revision, as Flagger does. This excludes
-        samples from earlier revisions. Pass ``step`` if the tool moves to the next step after a passing verdict.
+        Flagger uses the same release name for every revision. For such a tool, pass ``revision``, so that samples from
+        earlier revisions are excluded. Pass ``step`` if the tool advances to its next rollout step after each passing
+        verdict, so that each step is judged separately.
         """
         # Removing and reinserting the entry keeps the dict in least-recently-used order.
         analysis = self._current.pop(rollout, None)

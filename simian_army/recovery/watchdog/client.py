@@ -81,8 +81,8 @@ class WatchdogClient:
     def take_over(self, held: HeldFault) -> None:
         """Ensure that the watchdog has a record of a fault that an earlier process injected.
 
-        This does not wait for an acknowledgement. If the watchdog fails to start, ``problem`` reports that later, and
-        the agent then reverts the fault.
+        This returns without waiting for the watchdog to acknowledge the record. If the watchdog fails to start, the
+        agent finds out through ``problem()`` and reverts the fault.
         """
         if not self._thread:
             self.start()

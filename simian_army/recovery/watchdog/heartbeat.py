@@ -1,4 +1,7 @@
-"""Heartbeats, which let the agent and the watchdog check each other's liveness. Stored alongside the records."""
+"""Write and read the heartbeats with which the agent and the watchdog each check that the other is running.
+
+Heartbeats are stored in the same place as the watchdog's fault records.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +82,7 @@ class HeartbeatReader(Struct):
 
     @property
     def alive(self) -> bool:
-        """True if we have seen the heartbeat change, and the process has not stopped since."""
+        """True if we have seen a new heartbeat from the other process, and it has not reported a shutdown."""
         return self._changed_at is not None and not self.stopped
 
     def age(self) -> float:

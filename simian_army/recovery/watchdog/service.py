@@ -168,11 +168,12 @@ class WatchdogService:
             self.records.acknowledge(stored.name)
 
     def _seconds_left(self, record: Record, *, acknowledged: bool) -> float:
-        """Return how many seconds remain until a fault must be reverted, allowing for a wrong system clock.
+        """Return the number of seconds until a fault must be reverted.
 
-        The result never exceeds the fault's duration. ``acknowledged`` means that an earlier watchdog process already
-        saw the record. The clock may have been set back since then, so if the last heartbeat from before the restart
-        lies in the future, it is used as the current time.
+        The system clock may be wrong, so the result is capped at the fault's duration.
+
+        ``acknowledged`` means that the watchdog saw this record before it was restarted. The clock may have been set
+        back since then, so the current time is assumed to be no earlier than the last heartbeat before the restart.
         """
         hold, now = record.fault.hold, self.clock.now()
         if acknowledged:
@@ -211,7 +212,7 @@ class WatchdogService:
             self.records.mark_reverted(name, proof.detail)
         except RecordsError:
             log.exception(
-                "reverted the fault, but could not update its watchdog record; the revert will be safely repeated"
+                "reverted the fault, but could not update its watchdog record; will revert it again, which is harmless"
             )
             return False
         self._watched.pop(name, None)

@@ -46,7 +46,10 @@ class WatchdogState(Value):
         return record.revert_proof if record else ""
 
     def failure(self, run: str, target: str) -> RevertFailure | None:
-        """Return why the watchdog's last revert of a fault failed; None if none failed, or a later one succeeded."""
+        """Return the failure from the watchdog's last attempt to revert a fault.
+
+        Return None if the watchdog has reverted the fault, or if no attempt has failed.
+        """
         record = self.records.get((run, target))
         return record.failure if record and not record.revert_proof else None
 
@@ -74,7 +77,10 @@ BY_RECORD = "recorded"
 """The phase that is shown for a fault that has a watchdog record but is not in the ledger."""
 
 OVERDUE_AFTER = timedelta(seconds=5)
-"""A fault is overdue if it is still active this long after its deadline. The watchdog starts reverting after 1.5 s."""
+"""A fault is overdue if it is still active this long after its deadline.
+
+This leaves time for the watchdog, which starts to revert a fault 1.5 seconds after the deadline.
+"""
 
 
 class KnownFault(Value):

@@ -21,10 +21,10 @@ class RecordsError(SimianError):
 
 
 class StoredRecord(Value):
-    """One record as it is stored; its signature has not been checked.
+    """A watchdog record as read from the store, before its signature is verified.
 
-    ``revert_proof`` is the watchdog's evidence that it reverted the fault, or empty.
-    ``failure`` is why the watchdog's last revert failed, as JSON; empty if no revert has failed.
+    - ``revert_proof``: the watchdog's evidence that it reverted the fault; empty if it has not.
+    - ``failure``: why the watchdog's last revert failed, as JSON; empty if no revert has failed.
     """
 
     name: str

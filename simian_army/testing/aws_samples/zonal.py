@@ -206,6 +206,6 @@ def _listed(tags: Mapping[str, str]) -> list[dict[str, Any]]:
 
 
 def _split(tags: Mapping[str, str | None]) -> tuple[dict[str, str], list[str]]:
-    """Return the tags to write, and the keys to remove."""
+    """Split tag changes into the tags to set and the keys to remove. A value of None means that the tag is removed."""
     written = {key: value for key, value in tags.items() if value is not None}
     return written, [key for key in tags if key not in written]

@@ -16,7 +16,9 @@ _LOST_ANSWERS = (Failure.ANSWER_LOST, Failure.UNREACHABLE, Failure.UNREACHABLE_F
 
 
 def check_crash_points(harness: FaultHarness) -> None:
-    """If `inject` or `revert` crashes at any platform call, every change is marked and the next revert undoes it."""
+    """If `inject` or `revert` crashes at any platform call, no change is left without the fault's mark, and the next
+    revert undoes all changes.
+    """
     deaths = (Failure.PROCESS_DIES,)  # dying after each call also covers dying before the next
     list(_fail_at_each_call(harness, deaths, _die_while_injecting))
     if harness.kind().reversible:
@@ -62,7 +64,7 @@ def _die_while_injecting(harness: FaultHarness, watcher: CallWatcher) -> None:
     changed = [path for path in changed_paths(before, harness.world.look()) if path[0] in before]
     expect(
         not changed or mark.run in harness.runs(),
-        f"{when}: {', '.join(map(path_text, changed[:3]))} changed, but there is no fault mark; "
+        f"{when}: {', '.join(map(path_text, changed[:3]))} changed, but there is no fault mark (annotation or tag); "
         "write the mark before the change, or in the same request",
     )
     harness.restored(fault, mark, before, when)

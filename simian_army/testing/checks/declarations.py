@@ -89,7 +89,10 @@ def _expect_none(permissions: set[Permission], message: str) -> None:
 
 
 def _used_permissions(harness: FaultHarness) -> tuple[set[Permission], set[Permission]]:
-    """Return the permissions used over the fault's full lifecycle, and those used by its reverts alone."""
+    """Inject and revert the fault in every test case, and record which permissions its requests need.
+
+    Return two sets: all permissions that were used, and the subset that the reverts used.
+    """
     used: set[Permission] = set()
     used_by_reverts: set[Permission] = set()
     ends = [_revert_and_compare, _revert_without_mark] if harness.kind().reversible else [_revert]

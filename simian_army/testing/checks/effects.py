@@ -25,12 +25,14 @@ def check_prepare(harness: FaultHarness) -> None:
 
 
 def check_write_ahead(harness: FaultHarness) -> None:
-    """A new instance of the class can revert the fault using the JSON result of `prepare`, or the mark alone."""
+    """A new process can revert the fault given only the JSON result of `prepare`, or only the mark on the target."""
     for source in ("record", "mark"):
         fault, before = harness.prepared(), harness.world.look()
         mark = harness.mark(fault)
         harness.kind().inject(fault, mark)
-        expect(mark.run in harness.runs(), "inject() wrote no fault mark, so a crash would leave the fault unreverted")
+        expect(
+            mark.run in harness.runs(), "inject() did not mark the target, so a crash would leave the fault unreverted"
+        )
         found = harness.world.found(FaultOptions.of(harness.kind()).marked_kinds)
         genuine = [target.id for target, found_mark in found if found_mark is not None and found_mark.run == mark.run]
         expect(
@@ -42,11 +44,11 @@ def check_write_ahead(harness: FaultHarness) -> None:
 
 
 def check_restores(harness: FaultHarness) -> None:
-    """`inject` changes something, and `restores` lists every existing field that it changes."""
+    """`inject` makes a change, and the `restores` attribute lists every field that it changes on existing objects."""
     fault, before = harness.prepared(), harness.world.look()
     harness.kind().inject(fault, harness.mark(fault))
     changed, restores = changed_paths(before, harness.world.look()), harness.kind().restores
-    expect(changed, "inject changes nothing")
+    expect(changed, "inject() did not change anything")
     undeclared = [path for path in changed if path[0] in before and not _is_below(".".join(path[1:]), restores)]
     expect(
         not undeclared,

@@ -1,7 +1,7 @@
-"""Check that a revert does not assume that a fault is gone just because its mark was removed from the target.
+"""Check that a revert does not falsely report success if the fault's mark (annotation or tag) has been removed.
 
-A violation produces a warning rather than a failure, because plug-ins copied from an earlier version of
-``examples/cut`` have this bug.
+This check only warns, because an earlier version of the example plug-in ``examples/cut`` had this bug, and so do the
+plug-ins that were copied from it.
 """
 
 from __future__ import annotations
@@ -14,8 +14,9 @@ from simian_army.testing.lifecycle import FaultHarness
 
 
 def check_mark_lost(harness: FaultHarness) -> None:
-    """If the mark is removed during the fault, the revert either undoes the change or fails. A violation is a warning,
-    not a failure."""
+    """If the fault's mark is removed from the target, the revert still undoes the fault or else reports failure. This
+    check only warns.
+    """
     left: list[str] = []
     with suppress(Exception):  # an exception is not a false success; other checks cover errors
         left = _left_after_success(harness)
@@ -23,7 +24,7 @@ def check_mark_lost(harness: FaultHarness) -> None:
         warn(
             f"{harness.kind().name}: after the fault's mark was removed, the revert reported success, "
             f"but {', '.join(left[:5])}. "
-            "If only the fault could have made the change, undo it even without the mark; otherwise return holds=False"
+            "Undo the change without the mark if it is certain that the fault made it; otherwise return holds=False"
         )
 
 
