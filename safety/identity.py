@@ -17,7 +17,7 @@ KEYS = {"kubernetes": "cluster_uid", "aws": "accounts", "toxiproxy": "endpoints"
 """For each platform, the key under ``platforms.<name>`` that identifies where faults may be injected."""
 
 PLACES = {"kubernetes": "cluster", "aws": "account", "toxiproxy": "server"}
-"""The noun that messages use for each platform, as in "if this is the right cluster"."""
+"""The word that messages use for the place where each platform's faults are injected, such as "cluster"."""
 
 
 def setting_for(platform: str, *names: str) -> str:

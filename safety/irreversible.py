@@ -18,8 +18,9 @@ class Reversibility(Value):
     """How a target recovers from one kind of fault.
 
     - ``reversible``: the fault can be reverted.
-    - ``replaces``: a controller replaces the target.
-    - ``target_replaces``: the target itself replaces whatever the fault destroys.
+    - ``replaces``: the fault destroys its target, which a controller can then replace, as with an evicted pod.
+    - ``target_replaces``: the target itself replaces whatever the fault destroys, as a restarted Deployment replaces
+      its pods.
     - ``because``: an optional function that explains why a particular fault cannot be undone. It returns an empty
       string if the fault can be undone.
     """
@@ -33,7 +34,7 @@ class Reversibility(Value):
 class IrreversibleGuard(Value):
     """Deny faults that cannot be undone, unless `safety.allow_irreversible` names them.
 
-    A fault whose target is replaced automatically is allowed without being named.
+    A fault does not have to be listed there if its target is replaced automatically, as a Deployment's pod is.
     """
 
     name: ClassVar[str] = "irreversible"

@@ -39,9 +39,9 @@ class MinAgeGuard(Value):
         return _verdict(old >= self.minimum, age(old), self.minimum)
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return whether the target may get a different verdict from the rest of its group.
+        """Return True if the target must be checked individually, because it is too young or its age is unknown.
 
-        That is the case if the target is too young or its age is unknown.
+        Otherwise, the guard's verdict can be shared with other pods or instances in the same group.
         """
         return self.minimum > ZERO and (target.created is None or now - target.created < self.minimum)
 
@@ -56,7 +56,10 @@ def _unknown_age(kind: str, minimum: timedelta) -> Verdict:
     if kind in AGELESS:
         return Verdict("min-age", allowed=True, reason=f"not applicable: a {kind} has no creation time")
     return Verdict(
-        "min-age", allowed=False, reason=f"the target's age is unknown, and safety.min_age is {span(minimum)}", fix=FIX
+        "min-age",
+        allowed=False,
+        reason=f"the target's age is unknown, so safety.min_age ({span(minimum)}) cannot be checked",
+        fix=FIX,
     )
 
 

@@ -29,7 +29,10 @@ ASK_AGAIN = 60.0
 
 
 class OwnTask(Struct):
-    """Determines which ECS task the agent runs in. The lookup happens when the guard first checks a task."""
+    """Finds out which ECS task the agent is running in, so that the agent never injects a fault into that task.
+
+    The lookup is deferred until the guard first checks a target that is an ECS task.
+    """
 
     environment: Mapping[str, str]
     clock: Clock
@@ -124,9 +127,9 @@ class MyselfGuard(Value):
         return Verdict(self.name, allowed=False, reason=part, fix=FIX) if part else OTHER
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return whether the target may get a different verdict from the rest of its group.
+        """Return True if the target must be checked individually, because it is part of Simian Army.
 
-        That is the case if the target is part of Simian Army.
+        Otherwise, the guard's verdict can be shared with other pods or instances in the same group.
         """
         del now
         try:
@@ -141,7 +144,7 @@ class MyselfGuard(Value):
         """
         target = scene.fault.target
         if target.kind == "task" and target.group and any(map(self._is_own_task, scene.peers)):
-            return f"{target.group} is the agent's own service"
+            return f"{target.group} is the agent's own ECS service"
         return ""
 
     def _is_own_task(self, target: Target) -> bool:

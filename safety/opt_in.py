@@ -45,7 +45,10 @@ _FORBIDS = re.compile(r"optout|exclude|ignore|^halt")
 SIMILAR = 0.8  # minimum similarity (1 is identical) at which a name counts as a misspelling
 
 OTHER_USE = {"simian-army/chaos": "monkeys with `use: chaos`", "simian-army/latency": "monkeys with `use: latency`"}
-"""The monkeys that each opt-in label applies to. Used in a hint when a user may have set the wrong label."""
+"""Maps each opt-in label to a description of the monkeys that it enables.
+
+A denial includes this description if the target has opted in to one kind of monkey, but the fault is from another.
+"""
 NEEDS_NO_LABEL = frozenset({"node"})  # the ``blast-radius`` guard checks the consent of a node's pods
 NO_WORKLOAD = frozenset({"Namespace", "ReplicaSet"})  # a ReplicaSet has the same labels as its pods
 
@@ -115,7 +118,10 @@ def consent(use: str, fault: str, target: Target, also: tuple[ForeignLabel, ...]
 
 
 def find_opt_out(target: Target) -> Verdict | None:
-    """Return a denial if the target has an opt-out label (even a misspelled one) or unreadable labels, or else None."""
+    """Return a denial if the target, one of its owners or its namespace has opted out of faults, and None otherwise.
+
+    A misspelled opt-out label also counts. So do labels that cannot be read, because they might include an opt-out.
+    """
     for level in (Level(target.kind, "", target.labels), *target.levels):
         if level.labels is None:
             return _unreadable(level.kind, level.name)
@@ -150,7 +156,10 @@ def _consent_by_labels(keys: ConsentKeys, target: Target) -> Verdict:
 
 
 def _find_objection(use: str, fault: str, target: Target) -> Verdict | None:
-    """Return a denial if a Simian Army label is misspelled or misplaced, since it may be an attempt to opt out."""
+    """Return a denial if a Simian Army label is misspelled or misplaced, for example set as an annotation.
+
+    The user may have been trying to opt out, so the mistake is not ignored.
+    """
     for level in (Level(target.kind, "", target.labels), *target.levels):
         for key, value in (level.labels or {}).items():
             meant = _label_meant(key, use, fault) if _short_name(key) else ""
@@ -226,7 +235,10 @@ def _only_own(decision: LevelConsent, key: str) -> LevelConsent:
 
 
 def _decide_by_others(labels: Mapping[str, str], others: Mapping[str, ForeignLabel]) -> LevelConsent | None:
-    """Decide the opt-in from other tools' labels. A single denial overrides any number of approvals."""
+    """Decide whether an object has opted in through the labels of other chaos tools, or return None if it has none.
+
+    If the object has several of these labels, all of them must allow the fault.
+    """
     found = [(other, labels[key]) for key, other in others.items() if key in labels]
     for other, value in found:
         if value != other.value:
@@ -281,7 +293,10 @@ def _opted_out(value: str, kind: str, name: str) -> Verdict:
 
 
 def _ask_owner(change: str, kind: str, name: str) -> Fix:
-    """Suggest asking the target's owner. No command is offered, because the owner excluded the target on purpose."""
+    """Return advice to ask the target's owner before changing a label that blocks the fault.
+
+    The advice does not include a command to run, because the owner excluded the target on purpose.
+    """
     return Fix("other", f"the target was excluded on purpose: ask its owner before you {change} {_where(kind, name)}")
 
 
@@ -291,7 +306,7 @@ def _where(kind: str, name: str) -> str:
 
 @lru_cache(maxsize=4096)
 def _unreadable(kind: str, name: str) -> Verdict:
-    reason = f"the labels of {kind} {name} cannot be read to check for {OPT_OUT}"
+    reason = f"cannot check for {OPT_OUT}: the labels of {kind} {name} cannot be read"
     return Verdict(GUARD, allowed=False, reason=reason, fix=Fix("other", f"allow the agent to read {kind} {name}"))
 
 
@@ -332,7 +347,10 @@ class OptInGuard(Value):
     own: Mapping[str, bool] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check only the target. The ``blast-radius`` guard checks everything else that the fault harms."""
+        """Deny the fault unless its direct target has opted in.
+
+        Indirectly affected objects, such as the pods on a drained node, are checked by the ``blast-radius`` guard.
+        """
         fault = scene.fault
         patterns, own = self.by_name.get(fault.target.platform), self.own.get(fault.kind, False)
         if fault.kind == TEST_POD:

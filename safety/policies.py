@@ -41,7 +41,7 @@ class PoliciesGuard(Value):
     port: PolicyResults
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the target and everything else that the fault harms."""
+        """Deny the fault if a policy violation is reported for its target or any other object it would harm."""
         target = scene.fault.target
         if target.platform != "kubernetes":
             return Verdict(self.name, allowed=True, reason="not applicable: only Kubernetes has policy reports")

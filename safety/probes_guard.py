@@ -14,7 +14,7 @@ from simian_army.safety.probes.probe import ConfiguredProbe, Prober, ProbeReques
 FIX = Fix("wait", "wait until the probe passes again")
 FIX_JUDGE = Fix(
     "other",
-    "if no data means a count of zero, add `missing: 0` to the judge's metric; "
+    "if missing data should count as zero, add `missing: 0` to the judge's metric; "
     "if the affected and control groups already differ, choose a comparable control group with judge.control",
 )
 
@@ -28,9 +28,9 @@ It returns an empty string if the comparison is possible, and otherwise the reas
 class ProbesGuard(Value):
     """Deny faults while a probe in `safety.probes` is unhealthy or does not respond.
 
-    The probes in the monkey's ``steady_state`` count too, and the fault is also denied if the monkey's canary judge has
-    no comparable control group. ``judges`` is keyed by monkey name. While a fault is active, the guard uses the latest
-    probe results instead of waiting for new ones.
+    The probes in the monkey's ``steady_state`` count too. A fault is also denied if the monkey's canary judge has no
+    comparable control group; ``judges`` maps each monkey's name to the function that checks this. While a fault is
+    active, the guard uses the latest probe results instead of waiting for new ones.
     """
 
     name: ClassVar[str] = "probes"

@@ -14,9 +14,10 @@ NO_NAMESPACES = Verdict("protected", allowed=True, reason="not applicable: only 
 
 
 class ProtectedGuard(Value):
-    """Deny faults in the namespaces of `safety.protected`.
+    """Deny faults in the namespaces listed in `safety.protected`.
 
-    ``patterns`` are shell-style patterns for the namespace names. Faults on the namespace itself are also denied.
+    ``patterns`` holds the namespace names, which may contain shell-style wildcards. A fault that targets a protected
+    Namespace object is also denied.
     """
 
     name: ClassVar[str] = "protected"

@@ -1,4 +1,4 @@
-"""The ``quorum`` guard: a fault must leave enough ready members in every group that it affects."""
+"""The ``quorum`` guard: a fault must leave enough pods or instances ready in every workload that it affects."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ LISTED = 10
 
 
 class Refusal(Value):
-    """A reason why a group member must not be stopped, with the suggested fix."""
+    """One reason why the ``quorum`` guard denies a fault, together with advice on how to resolve it."""
 
     reason: str
     fix: Fix
@@ -57,8 +57,8 @@ def _matches_nothing(_: object) -> bool:
 class SparedMembers(Value):
     """Identifies the pods or instances that faults must never stop, such as a database's primary.
 
-    - ``query``: a label selector for the members to spare. An empty selector matches nothing.
-    - ``ordinal_zero``: if true, the first pod of a StatefulSet is spared too.
+    - ``query``: a label selector that matches the protected pods or instances. An empty selector matches nothing.
+    - ``ordinal_zero``: if true, the first pod of a StatefulSet is protected too.
     - ``leads``: the compiled form of ``query``.
     """
 
@@ -68,7 +68,7 @@ class SparedMembers(Value):
 
     @classmethod
     def of(cls, query: str, *, ordinal_zero: bool) -> Self:
-        """Parse the label query that selects the spared members, which faults must never stop.
+        """Create an instance from ``query``, a label selector for the pods or instances that faults must never stop.
 
         Raises:
             ValueError: the query is not a valid label selector.
@@ -88,9 +88,9 @@ class SparedMembers(Value):
 
 
 def _is_first(target: Target, first: int) -> bool:
-    """Return whether the target is the first pod of its StatefulSet.
+    """Return whether the target is the first pod of its StatefulSet, whose ordinals start at ``first``.
 
-    The name is checked as well as the index label, because tenants can change labels.
+    A match on either the pod's name or its ``pod-index`` label is enough, because users can change the label.
     """
     owner = next((level for level in target.levels if level.kind == STATEFUL), None)
     if target.kind != "pod" or owner is None:
@@ -110,12 +110,12 @@ class _Group(Value):
 
     @classmethod
     def of(cls, target: Target, name: str) -> Self:
-        """Create the description of the group called ``name``. ``target`` is the fault's target."""
+        """Create a ``_Group`` for the workload ``name``, which is affected by a fault on ``target``."""
         noun = "pods" if target.platform == "kubernetes" else "tasks" if target.kind == "task" else "instances"
         return cls(name, noun, is_whole_group(target) and target.group == name)
 
     def fewer_at_once(self, count: int) -> Fix:
-        """Return the fix for a fault that stops too many members (``count``) at once."""
+        """Return advice for the user when a fault would stop ``count`` pods or instances at once, which is too many."""
         if self.is_target or self.noun != "pods":
             return Fix("other", f"configure the fault to stop fewer than {count} {self.noun} of {self.name} at a time")
         return Fix(
@@ -124,19 +124,19 @@ class _Group(Value):
 
 
 class QuorumGuard(Value):
-    """Deny faults that would leave a group with too few ready members, or that affect an already degraded group.
+    """Deny faults that would leave a group with too few ready replicas, or that affect an already degraded group.
 
     Args:
         stops: what each fault kind makes unavailable: its target (``TARGET``), everything else that it affects
             (``BLAST_RADIUS``), or nothing (``NOBODY``).
-        keep: how many members must stay ready.
-        spare_lone: deny faults on the only member of a group.
-        whole: deny faults during a rollout, or while members are missing for a reason other than our faults.
-        spared: the members that are never stopped.
+        keep: how many replicas (pods or instances) must stay ready.
+        spare_lone: deny faults on the only replica in a group.
+        whole: deny faults during a rollout, or while replicas are missing for a reason other than our faults.
+        spared: the replicas that are never stopped.
         stops_by: overrides ``stops`` for kinds whose effect depends on their parameters.
 
     The new fault and the active ones together must also respect the group's own minimums (``Health.floors``), such as a
-    PodDisruptionBudget. A fault that stops members of several groups, such as a node drain, is checked against each
+    PodDisruptionBudget. A fault that stops replicas in several groups, such as a node drain, is checked against each
     group.
     """
 
@@ -151,7 +151,10 @@ class QuorumGuard(Value):
     stops_by: Mapping[str, Callable[[Fault], str]] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the affected groups. A denial lists each violated rule with its count and limit."""
+        """Deny the fault if it would break a ``safety.quorum`` rule, for example by leaving too few pods ready.
+
+        The denial lists each broken rule, with the actual count and the limit.
+        """
         kind, target = scene.fault.kind, scene.fault.target
         stops_by = self.stops_by.get(kind)
         stopped = stops_by(scene.fault) if stops_by else self.stops.get(kind)
@@ -160,9 +163,7 @@ class QuorumGuard(Value):
         if stopped == BLAST_RADIUS:
             return self._check_reach(scene)
         if stopped != TARGET:
-            reason = (
-                f"cannot determine which targets {kind} makes unavailable (`unavailable` is {stopped or 'not set'})"
-            )
+            reason = f"cannot determine which targets {kind} stops (its `unavailable` option is {stopped or 'not set'})"
             return self._verdict("", [Refusal(reason, Fix("other", f"set `unavailable` in the {kind} plug-in"))])
         spared = self.spared.why(target, scene.health)
         refusals = [Refusal(spared, SPARED)] if spared else []
@@ -177,7 +178,10 @@ class QuorumGuard(Value):
         )
 
     def _check_reach(self, scene: Scene) -> Verdict:
-        """Check each group in the blast radius, using its health from ``scene.group_health``."""
+        """Check a fault that stops pods or instances indirectly, such as a node drain.
+
+        Every affected workload must be left with enough ready replicas, according to ``scene.group_health``.
+        """
         if scene.blast_radius is None or scene.group_health is None:
             return self._verdict("", [Refusal("the state of the affected workloads is unknown", WAIT)])
         going: dict[str, set[str]] = {}
@@ -205,10 +209,10 @@ class QuorumGuard(Value):
         return self._refusals(_Group.of(scene.fault.target, group), count)
 
     def _open_faults(self, scene: Scene, group: str) -> frozenset[str]:
-        """Return the IDs of the group's members that active faults have stopped.
+        """Return the IDs of the pods or instances in ``group`` that are down because an active fault targets them.
 
-        An unknown fault kind is assumed to stop its target. Faults that stop their blast radius instead of their target
-        (such as a node drain) are ignored.
+        A fault of an unknown kind is assumed to stop its target. Faults that stop pods only indirectly, such as a node
+        drain, are ignored.
         """
         faults = [
             attempt for attempt in scene.recent if attempt.open and attempt.group == group and attempt.kind != TEST_POD
@@ -217,9 +221,10 @@ class QuorumGuard(Value):
         return frozenset(target for target, what in stopped if what not in (NOBODY, BLAST_RADIUS))
 
     def _just_begun(self, scene: Scene) -> list[Refusal]:
-        """Return a refusal for each fault that is still being injected and will stop other targets.
+        """Return a refusal for each wide-reaching fault, such as a node drain, that is still being injected.
 
-        For example, a node drain that has just started is not yet reflected in the workloads' ready counts.
+        Such a fault stops pods or instances indirectly. The workloads' ready counts do not reflect this yet, so they
+        cannot show whether another fault is safe.
         """
         return [
             Refusal(
@@ -252,7 +257,9 @@ class QuorumGuard(Value):
                 yield Refusal(health.detail, fix)
             return
         if self.spare_lone and health.wanted <= 1:
-            reason = f"{health.detail}, and the group has no other {group.noun.removesuffix('s')} (spare_lone)"
+            reason = (
+                f"{health.detail}, and the group has no other {group.noun.removesuffix('s')} (safety.quorum.spare_lone)"
+            )
             yield Refusal(reason, self._size_fix(group, count))
         must_stay = self.keep.of(health.wanted)
         if not count.leaves(must_stay):
@@ -265,12 +272,12 @@ class QuorumGuard(Value):
                 f"{count.missing} {'is' if count.missing == 1 else 'are'} missing for reasons other than an injected "
                 "fault"
             )
-            yield Refusal(f"{health.detail}, and {missing} (whole)", MISSING)
+            yield Refusal(f"{health.detail}, and {missing} (safety.quorum.whole)", MISSING)
         if self.whole and health.moving:
-            yield Refusal(f"the workload is not stable: {health.moving} (whole)", CHANGING)
+            yield Refusal(f"the workload is not stable: {health.moving} (safety.quorum.whole)", CHANGING)
 
     def _size_fix(self, group: _Group, count: MemberCount) -> Fix:
-        """Return the fix that would let the group tolerate losing the members that the fault stops."""
+        """Return advice, such as adding replicas, for a fault that would leave too few pods or instances ready."""
         wanted, going = count.health.wanted, len(count.going)
         if going > 1:
             return group.fewer_at_once(going)
@@ -295,18 +302,20 @@ class QuorumGuard(Value):
 
 
 def goes(other: Target) -> bool:
-    """Return whether a group would lose the member ``other`` as a side effect of a fault, such as a node drain.
+    """Return whether a fault costs a workload one of its replicas by affecting the pod or instance ``other``.
 
-    Targets that have no group, are already terminating or will keep running do not count.
+    For example, ``other`` may be a pod on a node that is being drained. Return False if it belongs to no workload, is
+    already terminating or will keep running.
     """
     facts = other.facts
     return bool(other.group) and is_harmed(other) and True not in (facts.get("terminating"), facts.get(STAYS_UP))
 
 
 def _worst_case(most: int, count: MemberCount) -> MemberCount:
-    """Return ``count`` adjusted for a fault that stops no more than ``most`` members at a time.
+    """Return a copy of ``count`` in which the fault stops no more than ``most`` pods or instances.
 
-    Which members will be stopped is unknown, so assume the worst: those that are ready and have no active fault.
+    We cannot know which ones the fault will stop, so we assume the worst: those that are ready and have no active
+    fault.
     """
     still_ready, ready = count.still_ready, count.health.up
     going = sorted(count.going, key=lambda uid: (uid in still_ready, uid not in ready, uid))
@@ -314,7 +323,7 @@ def _worst_case(most: int, count: MemberCount) -> MemberCount:
 
 
 def _room_fix(group: _Group, floor: Floor, count: MemberCount) -> Fix:
-    """Return the fix that would let the fault run without taking the group below the minimum size ``floor``."""
+    """Return advice for the user when a fault is denied by ``floor``, a limit such as a PodDisruptionBudget."""
     going = len(count.going)
     fixes = [floor.fix] if floor.fix else []
     if floor.room is not None and going > max(1, floor.room):
@@ -323,7 +332,7 @@ def _room_fix(group: _Group, floor: Floor, count: MemberCount) -> Fix:
 
 
 def _lack_of_room(floor: Floor, count: MemberCount) -> str:
-    """Explain why the group's minimum size, ``floor``, does not allow the fault to stop this many members."""
+    """Explain why ``floor``, a limit such as a PodDisruptionBudget, does not allow the fault."""
     if floor.room is None:
         return floor.detail
     still_ready, going = len(count.still_ready - count.going), len(count.going)

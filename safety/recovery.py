@@ -41,7 +41,7 @@ class RecoveryGuard(Value):
         groups = {target.group or target.id for target in harmed}
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
-            reason = f"not applicable: only other workloads have failed runs awaiting analysis ({len(bad_runs)} total)"
+            reason = f"not applicable: the failed runs awaiting analysis ({len(bad_runs)}) affect only other workloads"
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
         reason = f"{_describe_runs(stopping)}. Check that the workload is healthy before recording why the run failed"
@@ -53,7 +53,7 @@ def _describe_runs(bad_runs: Sequence[tuple[Attempt, StoppedGroup]]) -> str:
 
 
 def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
-    """Describe which groups a failed run blocks, when the block began, and why."""
+    """Return a message that lists the workloads where faults are blocked after a failed run, since when, and why."""
     since = f"{stopped.since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)

@@ -54,7 +54,10 @@ class SegmentGuard(Value):
     monkeys: Mapping[str, Segment] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check that the target is in the monkey's ``segment``. The verdict shows the expected and actual values."""
+        """Deny the fault if its target is outside the monkey's ``segment``, the subset of targets that it may affect.
+
+        The verdict shows both the configured segment and the target's value, such as its namespace.
+        """
         segment = self.monkeys.get(scene.entry)
         if segment is None:
             return _unrestricted(NAME, scene.entry)

@@ -39,7 +39,8 @@ class SelectQueries(Value):
 class SelectGuard(Value):
     """Deny faults on targets that the monkey's `select` excludes but that the platform's API cannot filter out.
 
-    ``monkeys`` is keyed by monkey name.
+    For example, the Kubernetes API cannot filter by annotation or by age. ``monkeys`` maps each monkey's name to its
+    criteria.
     """
 
     name: ClassVar[str] = NAME
@@ -54,14 +55,14 @@ class SelectGuard(Value):
         return _verdict(scene.entry, _exclusion(queries, scene.fault.target, scene.now))
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return whether the target may get a different verdict from the rest of its group.
+        """Return True if the target must be checked individually, instead of sharing a verdict with similar targets.
 
-        That is the case if the target is younger than some monkey's ``select.min_age``, or its age is unknown.
+        This is necessary if its age is unknown, or is below the ``select.min_age`` of at least one monkey.
         """
         return target.created is None or self.changes(target, now) is not None
 
     def changes(self, target: Target, now: datetime) -> datetime | None:
-        """Return the time when the target becomes old enough for every monkey.
+        """Return the time at which the target will reach the largest ``select.min_age`` of all monkeys.
 
         Return None if the target is already old enough or its age is unknown.
         """
@@ -81,10 +82,10 @@ def _exclusion(queries: SelectQueries, target: Target, now: datetime) -> str:
     if queries.min_age <= ZERO:  # return early, so that clock skew cannot exclude a brand-new target
         return ""
     if target.created is None:
-        return f"the target's age is unknown, and select.min_age is {span(queries.min_age)}"
+        return f"the target's age is unknown, so select.min_age ({span(queries.min_age)}) cannot be checked"
     old = now - target.created
     return (
-        f"the target is {age(old)} old, and select.min_age is {span(queries.min_age)}" if old < queries.min_age else ""
+        f"the target is {age(old)} old, but select.min_age is {span(queries.min_age)}" if old < queries.min_age else ""
     )
 
 
@@ -93,7 +94,7 @@ def _namespace_exclusion(query: str, target: Target) -> str:
     if level is None:
         return f"the target is not namespaced, but select.namespace_labels is {query}"
     if level.labels is None:
-        return f"the labels of namespace {level.name} cannot be read, and select.namespace_labels is {query}"
+        return f"cannot check select.namespace_labels ({query}): the labels of namespace {level.name} cannot be read"
     if found := _mismatch(query, level.labels):
         return f"the labels of namespace {level.name} do not match {query} (select.namespace_labels): {found}"
     return ""

@@ -37,7 +37,10 @@ class SpareOnGuard(Value):
     zone: ZoneInfo
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the target and everything else that the fault harms. An invalid date causes a denial on any day."""
+        """Deny the fault if ``simian-army/spare-on`` lists today for its target, or for another object it would harm.
+
+        If a value cannot be parsed, the fault is denied regardless of today's date.
+        """
         today = scene.now.astimezone(self.zone).date()
         allowed = NOT_SPARED
         others = [(str(other), other) for other in scene.blast_radius or () if is_harmed(other)]
@@ -65,7 +68,10 @@ class SpareOnGuard(Value):
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 
     def changes(self, target: Target, now: datetime) -> datetime | None:
-        """Return the next local midnight if the target has excluded dates, or None if the verdict will not change."""
+        """Return the next time at which this guard's verdict for the target could change.
+
+        This is the next local midnight if the target has ``spare-on`` dates, and None if it has none.
+        """
         if not any(_values(target, "")):
             return None
         return self._beginning(now.astimezone(self.zone).date() + timedelta(days=1))

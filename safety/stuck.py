@@ -16,7 +16,7 @@ from simian_army.safety.budget import in_group
 LISTED = 5
 """The maximum number of faults listed in a denial message; the rest are only counted."""
 
-NONE_STUCK = Verdict("stuck", allowed=True, reason="all earlier faults were reverted")
+NONE_STUCK = Verdict("stuck", allowed=True, reason="no earlier fault is stuck after a failed revert")
 
 
 class StuckGuard(Value):
@@ -31,10 +31,10 @@ class StuckGuard(Value):
     most: int
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny if a related fault is stuck, and suggest the command that force-closes the first such fault.
+        """Deny the fault if an earlier fault of the same kind, or in the same group, is stuck (cannot be reverted).
 
-        A fault is stuck if its revert keeps failing. Once ``most`` faults are stuck, the denial is final, which means
-        that no other target is tried.
+        The denial suggests a command that force-closes the first such fault. Once the number of stuck faults reaches
+        ``most``, every fault is denied and the monkey does not try another target.
         """
         stuck = [attempt for attempt in scene.recent if attempt.open and attempt.phase is Phase.STUCK]
         if not stuck:
@@ -49,7 +49,7 @@ class StuckGuard(Value):
         same_group = [attempt for attempt in in_group(scene, stuck) if attempt not in same_kind]
         related = [*same_kind, *same_group]
         if not related:
-            reason = f"not applicable: no stuck fault has the same kind or target group as this one: {_describe(stuck)}"
+            reason = f"not applicable: the stuck faults are of other kinds and on other workloads: {_describe(stuck)}"
             return Verdict(self.name, allowed=True, reason=reason)
         return self._denied(_describe(related), related[0], final=False)
 

@@ -23,7 +23,7 @@ TEMPLATE = "PodTemplate"
 """The ``kind`` of the entry in ``Target.levels`` that holds the labels of a workload's pod template."""
 
 CHOOSE_ANOTHER = Fix("other", "choose another target: if this one is down, the API server may reject every change")
-UNREADABLE = Fix("other", "fix the reported problem, so that the agent can find the Services that the API server calls")
+UNREADABLE = Fix("other", "make sure that the agent can look up the Services behind webhooks and aggregated APIs")
 
 
 class WebhooksGuard(Value):
@@ -41,7 +41,7 @@ class WebhooksGuard(Value):
     port: WebhookServices | None = None
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the target and everything else that the fault harms."""
+        """Deny the fault if it would directly or indirectly harm a pod that serves a webhook or an aggregated API."""
         if self.port is None or scene.fault.target.platform != "kubernetes":
             reason = "not applicable: the target is not in Kubernetes, or the lookup of webhook Services is disabled"
             return Verdict(self.name, allowed=True, reason=reason)
@@ -66,12 +66,16 @@ class WebhooksGuard(Value):
         return Verdict(self.name, allowed=False, reason=reason, fix=CHOOSE_ANOTHER)
 
     def read_ahead(self) -> None:
-        """Start a background fetch of the Services that the API server calls."""
+        """Start fetching the webhook and aggregated API Services in the background, to speed up the next check."""
         if self.port:
             self.port.read_ahead()
 
     def _serves(self, port: WebhookServices, services: Sequence[ExtensionService], target: Target) -> Iterator[str]:
-        """Yield a denial message for each webhook or API Service that the target backs, or may back."""
+        """Yield a denial message for each webhook or aggregated API whose Service selects the target's pods.
+
+        If the pods' labels are unknown, any of these Services in the target's namespace is assumed to depend on the
+        target.
+        """
         labels = _pod_labels(target)
         for service in services:
             selector = port.selector(service) if service.scope == target.scope else None

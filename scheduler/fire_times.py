@@ -31,7 +31,10 @@ class Schedule(Protocol):
 
 
 def upcoming(schedule: Schedule, after: datetime, zone: ZoneInfo, seed: str) -> Iterator[datetime]:
-    """Yield the fire times later than ``after``. Stop once eight years pass without one."""
+    """Yield the schedule's run times that are later than ``after``, in order.
+
+    The iterator ends only if the schedule has no further run within eight years.
+    """
     # These have no fire times, so avoid searching eight years for one.
     if isinstance(schedule, RolloutSchedule | ManualSchedule):
         return
@@ -52,12 +55,13 @@ def fires_on(schedule: Schedule, day: date, zone: ZoneInfo, seed: str) -> Iterat
 
 
 class IntervalSchedule(Value):
-    """Fires once every ``period`` of elapsed time, counted from local midnight.
+    """A schedule that runs a monkey at a fixed interval, such as ``every: 2h``.
 
-    Multi-day periods are counted from a fixed Monday.
+    The interval, ``period``, is elapsed time and is counted from local midnight. An interval of several days is counted
+    from a fixed Monday (``FIRST_DAY``).
 
-    If the period is a whole number of days and the daily window excludes midnight, the schedule fires when the window
-    opens.
+    If the period is a whole number of days and midnight is outside the ``between`` window, the monkey runs when that
+    window opens.
 
     The last run of a day is skipped if it falls less than half a period before midnight. This can happen when the
     period does not divide the day evenly, or when the day has 25 hours.

@@ -34,9 +34,10 @@ def to_latest(day: date, clock: time, zone: ZoneInfo) -> datetime:
 
 
 def next_local_change(moment: datetime, zone: ZoneInfo, times: Sequence[time]) -> datetime:
-    """Return whichever comes first after ``moment``: local midnight, a clock change, or one of ``times``.
+    """Return the next time after ``moment`` at which the local clock reaches midnight or one of ``times``.
 
-    Around a clock change the result may be too early, but it is never too late.
+    If a daylight saving change comes first, return the time of that change. Near such a change, the result may be
+    earlier than necessary, but never later.
     """
     local = moment.astimezone(zone)
     # Try both folds: they are the two occurrences of an ambiguous time, and lie on either side of a skipped one.

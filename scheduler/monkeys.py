@@ -67,9 +67,9 @@ def seed_of(fleet_seed: str, monkey: str) -> str:
 def first_run_outside(
     windows: Sequence[BlackoutWindow], schedule: Schedule, after: datetime, zone: ZoneInfo, seed: str
 ) -> datetime | None:
-    """Return the time of the first scheduled run after ``after`` that is not in a blackout.
+    """Return the first scheduled run time that is later than ``after`` and outside all the blackout ``windows``.
 
-    Return None if no such run is found. The search gives up after skipping ``BLACKOUTS`` blackouts.
+    Return None if no such run is found. ``BLACKOUTS`` limits how many blackout periods the search skips over.
     """
     for _ in range(BLACKOUTS):
         at = next(upcoming(schedule, after, zone, seed), None)

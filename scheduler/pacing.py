@@ -82,7 +82,9 @@ class Pacing(Value):
         return Turn(run, day, fires.index(run.at), len(fires), self._no_working_day(day))
 
     def reason_to_skip(self, turn: Turn | None, group: str, pace: Pace) -> str:
-        """Return why the group is not due for a fault in this run, or an empty string if it is due.
+        """Return why this run should skip the workload ``group``, or an empty string if it should get a fault.
+
+        Runs skip a workload at random, so that on average it gets faults at the rate given by ``pace``.
 
         A manual run (``turn`` is None) never skips a group.
         """
@@ -96,7 +98,10 @@ class Pacing(Value):
         return f"not selected in this run: faults occur at random, on average {pace}"
 
     def rate(self, turn: Turn | None, pace: Pace) -> float:
-        """Return the probability that any given group is due for a fault in this run, ignoring the actual seed."""
+        """Return the probability that this run picks a given workload for a fault.
+
+        This does not make the random choice itself; ``reason_to_skip`` does that.
+        """
         if turn is None or (pace.working and turn.no_working_day):
             return 0.0
         return min(self._chance(turn.run.entry, pace) / turn.count, 1.0)
@@ -157,19 +162,19 @@ class Pacing(Value):
 class FiringDays(Value):
     """The days on which a monkey runs during a sample period, used to calculate the daily probability of a fault.
 
-    ``days`` is the length of the period, and ``fires`` holds the zero-based numbers of the days with a run. If the
-    fault rate is given in working days, only working days are numbered.
+    For example, ``days=7, fires=(0, 2)`` means that the monkey runs on the first and third of seven days. If the fault
+    rate is given in working days, only working days are counted.
     """
 
     days: int
     fires: tuple[int, ...]
 
     def mean_gap(self, chance: float, least: int) -> float:
-        """Return the mean number of days between two faults in a group.
+        """Return the expected number of days between consecutive faults on the same workload.
 
         Args:
             chance: the probability of a fault on a day when the monkey runs and no earlier fault blocks it.
-            least: the number of days for which a fault blocks the next one.
+            least: the minimum number of days between two faults.
         """
         # Run through the sample twice and count only the second pass, when the initial state has worn off.
         firing_days = (*self.fires, *(day + self.days for day in self.fires))
@@ -197,9 +202,9 @@ class FiringDays(Value):
 
 @lru_cache(maxsize=65536)
 def _select_fires(seed: str, chance: float, count: int) -> frozenset[int]:
-    """Return the indexes of the runs in which a group is due for a fault, chosen from the day's ``count`` runs.
+    """Randomly choose which of a day's ``count`` runs should inject a fault into a workload, and return their indexes.
 
-    ``chance`` is the average number of runs that are chosen.
+    ``chance`` is how many runs to choose on average. For example, 0.2 chooses one run on about one day in five.
     """
     rng = Random(seed)  # noqa: S311 - must be reproducible, not secret
     whole = floor(chance)

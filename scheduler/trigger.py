@@ -29,11 +29,12 @@ MAX_DELAY = timedelta(seconds=10)
 A backward clock jump larger than this also causes all runs to be rescheduled.
 """
 SOON = timedelta(seconds=6)
-"""The advance notice that ``Callbacks.soon`` gets of each scheduled run."""
+"""How long before each scheduled run ``Callbacks.soon`` is called."""
 PAUSE = timedelta(seconds=0.3)
 """The minimum delay between scheduling a monkey's next run and calling ``Callbacks.soon`` for it.
 
-The next run is scheduled just as the current one starts, and the callback should not slow down the current run.
+Each run is scheduled just as the previous one starts. Without this delay, the callback could slow down the run that is
+starting.
 """
 EARLY = timedelta(milliseconds=50)  # how early a job may start and still count as due
 HEARTBEAT_INTERVAL = 1.0  # seconds
@@ -43,12 +44,12 @@ FireTimes = Callable[[datetime], Iterator[datetime]]
 
 
 class Callbacks(Value):
-    """The trigger's callbacks, each called with the monkey's name and the fire time.
+    """The functions that the scheduler calls. Each receives the monkey's name and the scheduled time of the run.
 
     - ``fire`` runs the monkey.
-    - ``missed`` also receives the reason why the monkey did not run.
-    - ``failed`` also receives the exception that ``fire`` raised.
-    - ``soon`` is called a few seconds before a fire, and must return immediately.
+    - ``missed`` is called if the run is skipped, with the reason as a third argument.
+    - ``failed`` is called if ``fire`` raises an exception, with the exception as a third argument.
+    - ``soon`` is called a few seconds before the run, and must return immediately.
     """
 
     fire: Callable[[str, datetime], None]

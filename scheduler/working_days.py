@@ -17,7 +17,7 @@ from simian_army.scheduler.local_time import DAY, to_latest
 
 MON_TO_FRI = frozenset(range(5))
 MAX_DAYS = 366
-"""The longest gap or period allowed in simian.yaml, in days."""
+"""The largest number of days that simian.yaml accepts as the time between faults, or as the period of a rate limit."""
 MAX_WORKING_DAYS = 60
 MAX_DAYS_OFF = 400  # stop searching for a working day after this many consecutive days off
 

@@ -1,6 +1,7 @@
 """The public API for plug-in authors: data types, protocols, errors and helpers.
 
-The ``copies`` helper removes the fault annotations that Kubernetes copies from a Deployment to its ReplicaSets.
+If your fault annotates a Deployment, Kubernetes copies the annotations to its ReplicaSets. Use the ``copies`` helper to
+remove them from there.
 """
 
 from typing import TYPE_CHECKING, Any

@@ -22,10 +22,10 @@ LISTED = 3
 
 
 class CloudWatchProbe(Value):
-    """Fails while an alarm whose name matches one of ``patterns`` is in the ALARM state in one of ``scopes``.
+    """A probe that fails while any of the selected CloudWatch alarms is in the ALARM state.
 
-    Each pattern must match at least one alarm. ``scopes`` are ``ACCOUNT/REGION`` patterns. If ``insufficient`` is true,
-    an alarm with insufficient data counts as passing.
+    ``patterns`` selects the alarms by name, and each pattern must match at least one. ``scopes`` lists where to look,
+    as ``ACCOUNT/REGION`` patterns. If ``insufficient`` is true, an alarm with insufficient data counts as passing.
     """
 
     port: AlarmReader
@@ -45,7 +45,7 @@ class CloudWatchProbe(Value):
         return f"cloudwatch {', '.join(self.patterns)}"
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return the request that checks the alarms, which is the same for every target."""
+        """Return a request to check the alarms. ``target`` is ignored, because the alarms are always the same."""
         del target  # the alarms are the same for all targets
         key = ("cloudwatch", *self.patterns, "", *self.scopes, str(self.insufficient))
         return ProbeRequest(key, self.where, self.timeout, self._check, NO_ALARM)
@@ -77,12 +77,12 @@ def _list(alarms: Sequence[Alarm]) -> str:
 
 
 class CloudWatchMetricProbe(Value):
-    """Expects a metric's value to be between ``least`` and ``most``, where None means unbounded.
+    """A probe that checks that a CloudWatch metric is between ``least`` and ``most``. Either bound may be None.
 
-    The metric is read in the region matched by ``scopes``.
+    ``scopes`` holds the ``ACCOUNT/REGION`` patterns that determine where the metric is read.
 
     ``missing`` is the value to assume if there is no data point, since CloudWatch omits counts of zero. If it is None,
-    missing data makes the state unknown.
+    missing data makes the result inconclusive.
     """
 
     port: MetricReader
@@ -107,7 +107,7 @@ class CloudWatchMetricProbe(Value):
         return f"{name} ({dimensions})" if dimensions else name
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return the request that checks the metric, which is the same for every target."""
+        """Return a request to check the metric. ``target`` is ignored, because the metric is always the same."""
         del target  # the metric is the same for all targets
         limit = Limit(limits_in_words(self.least, self.most), self.least, self.most)
         key = ("cloudwatch_metric", self.where, *self.scopes, f"{self.least} {self.most} {self.missing}")
@@ -117,7 +117,7 @@ class CloudWatchMetricProbe(Value):
         newest = self.port.newest(self.metric, self.scopes, self.clock.now())
         value = self.missing if newest is None else newest
         if value is None:
-            hint = "check the metric's name and dimensions, or add `missing: 0` if no data means a count of zero"
+            hint = "check the metric's name and dimensions, or add `missing: 0` to treat missing data as zero"
             return ProbeResult(fine=False, words=f"{self.where}: no data in the last 5 minutes; {hint}", doubt=True)
         problem = broken_limit(value, self.least, self.most)
         words = f"{self.where} is {value:.6g}, {problem or limits_in_words(self.least, self.most)}"

@@ -31,7 +31,11 @@ class NodeProbe(Value):
         return False
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return the request that checks the target's node, or an immediate result if there is no node to check."""
+        """Return a request to check the conditions of the target's node.
+
+        If there is no node to check, return a result directly. It passes for a target that is neither a pod nor a node,
+        and is inconclusive for a pod whose node is unknown.
+        """
         if target.platform != KUBERNETES or target.kind not in ("node", "pod"):
             return ProbeResult(fine=True, words=f"node pressure: not applicable to {plural(target.kind)}")
         node = node_of(target)
@@ -73,7 +77,7 @@ class WorkloadProbe(Value):
         return True
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return the request that counts the workload's ready pods, which is the same for every target."""
+        """Return a request to count the ready pods of the configured workload. ``target`` is ignored."""
         del target  # the workload is the same for all targets
         words = f"{self.ready} ready" + (f" within {self.within:g} s after the fault" if self.within else "")
         low = None if self.ready.percent else float(self.ready.number)

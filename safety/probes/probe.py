@@ -26,7 +26,11 @@ class ProbeResult(Value):
 
 
 class Limit(Value):
-    """A probe's acceptable range: a description, plus numeric bounds in ``unit`` where they exist."""
+    """The condition that a probe must meet in order to pass, for display in reports.
+
+    ``words`` describes it, as in "status 200 within 500 ms". ``low`` and ``high`` are its numeric bounds, if it has
+    any, measured in ``unit``.
+    """
 
     words: str = ""
     low: float | None = None
@@ -50,10 +54,12 @@ def limits_in_words(least: float | None, most: float | None) -> str:
 
 
 class ProbeRequest(Value):
-    """One check to run. Requests with the same ``key`` have the same result.
+    """A health check that is ready to be run. Requests with the same ``key`` can share a result.
 
-    ``where`` names what is checked. ``ask`` runs the check, and may block or raise; after ``timeout`` seconds the state
-    counts as unknown. ``limit`` is shown in reports.
+    - ``where``: the name of the thing being checked, such as ``workload shop/web``.
+    - ``ask``: the function that runs the check. It may block or raise an exception.
+    - ``timeout``: the number of seconds after which the check counts as inconclusive.
+    - ``limit``: the condition for passing, which is shown in reports.
     """
 
     key: tuple[str, ...]
@@ -113,10 +119,10 @@ class ConfiguredProbe(Value):
 
 
 class Prober(Protocol):
-    """Runs checks, and shares results between requests with the same key."""
+    """Runs the health checks that probes request. Requests with the same ``key`` share one check and its result."""
 
     def now(self, requests: Sequence[ProbeRequest]) -> Sequence[ProbeResult]:
-        """Return one result per request, each at most a few seconds old.
+        """Run the requested checks and return their results. A result from the last few seconds may be reused.
 
         This call can block for as long as the longest timeout among the requests.
         """

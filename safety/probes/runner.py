@@ -16,11 +16,11 @@ from simian_army.core.values import Value
 from simian_army.safety.probes.probe import ProbeRequest, ProbeResult
 
 FRESH = 3.0
-"""The maximum age, in seconds, of a cached result that may be used to allow a new fault."""
+"""Before a fault is injected, a probe is run again if its cached result is more than this many seconds old."""
 RENEW = 1.0
 """The interval, in seconds, at which a check is repeated while a fault is active."""
 KEPT = 10.0
-"""Seconds for which the previous result remains usable while the next check runs."""
+"""The maximum age, in seconds, of a cached probe result that is returned while a refresh runs in the background."""
 FORGET = 60.0
 """Seconds after which a result is removed from the cache."""
 THREADS = 8

@@ -21,7 +21,7 @@ class SteadyStateProbe(Value):
 
     - ``tolerated``: if true, failures are recorded, but neither end the fault nor affect the result.
     - ``grace``: if set, the probe may fail during a fault, but must pass within this many seconds afterwards.
-    - ``delay``: the maximum age of the probe's values, in seconds.
+    - ``delay``: how many seconds the probe's values may lag behind real time.
     - ``rate``: the peak request rate of an HTTP probe.
     - ``name``: the probe's name in results. The default is derived from the probe's address.
     """

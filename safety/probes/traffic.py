@@ -81,7 +81,7 @@ def find_traffic(
     harmed = [*affected[:1], *filter(is_harmed, affected[1:])]
     workloads = {target.group: target for target in harmed if target.platform == "kubernetes" and workload_of(target)}
     if cluster is None or not workloads:
-        yield Reason(Code.NO_SERVICE, f"the fault on {affected[0]} affects no Kubernetes workload")
+        yield Reason(Code.NO_SERVICE, f"the fault on {affected[0]} does not affect any Kubernetes workload")
         return
     for group, target in list(workloads.items())[:MOST_WORKLOADS]:
         found = find_address(cluster, target)
@@ -95,5 +95,5 @@ def find_traffic(
     if (more := len(workloads) - MOST_WORKLOADS) > 0:
         yield Reason(
             Code.TOO_MANY_WORKLOADS,
-            f"the fault affects too many workloads: {more} more than the limit of {MOST_WORKLOADS}",
+            f"the fault affects too many workloads: only the first {MOST_WORKLOADS} are measured ({more} skipped)",
         )

@@ -13,11 +13,11 @@ from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult
 
 
 class WebPageProbe(Value):
-    """Expects a response whose status code is in ``statuses`` and whose body includes the text in ``contains``.
+    """An HTTP probe that passes if the status code is in ``statuses`` and the body includes the text ``contains``.
 
     - ``within``: the maximum time for the complete response, in milliseconds. If None, only the timeout applies.
-    - ``silence_is_bad``: if true, a missing response is a failure. If false, it makes the state unknown, since the URL
-      may be wrong.
+    - ``silence_is_bad``: if true, the probe fails when the server does not respond. If false, the result is
+      inconclusive, since the URL may be wrong.
     """
 
     server: ProbeServer
@@ -37,7 +37,7 @@ class WebPageProbe(Value):
         return f"health page {self.server.host}"
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return the request that fetches the page, which is the same for every target."""
+        """Return a request to fetch the page. ``target`` is ignored, because the probe always uses the same URL."""
         del target  # the page is the same for all targets
         key = ("http", *self.server.key, str(self.statuses), self.contains, f"{self.within} {self.silence_is_bad}")
         words = f"status {self._expected()}" + (f" within {self.within:g} ms" if self.within else "")

@@ -44,7 +44,7 @@ class BlackoutTimes(Protocol):
         ...
 
     def describe(self, moment: datetime, zone: ZoneInfo) -> str:
-        """Describe this source and the blackout period that covers ``moment``."""
+        """Return text that identifies this window or calendar, and its blackout that is in effect at ``moment``."""
         ...
 
 
@@ -121,9 +121,10 @@ class BlackoutWindow(Value):
         return f"{days} ({name})" if name else str(days)
 
     def _start_days(self, day: date, now: time) -> list[date]:
-        """Return the day on which the daily time range covering ``now`` began, as a list that is empty if none does.
+        """Return the date on which the current occurrence of the daily time range began, as a one-item list.
 
-        For example, at 01:00 on Tuesday, the range 22:00-06:00 began on Monday.
+        For example, at 01:00 on Tuesday, the range 22:00-06:00 began on Monday. The list is empty if ``now`` is outside
+        the range.
         """
         daily = self.daily
         if daily is None:
@@ -150,7 +151,7 @@ class BlackoutWindow(Value):
 
 
 class NamedCalendar(Value):
-    """An entry under ``calendars`` in the configuration: the union of its windows."""
+    """A named set of blackout windows from the ``calendars`` section. It is active whenever any of its windows is."""
 
     name: str
     windows: tuple[BlackoutTimes, ...]
@@ -211,12 +212,18 @@ def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: Zone
 
 
 def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
-    """Return whether all conditions are true. A condition's CalendarError is ignored if another condition is false."""
+    """Return whether all conditions are true.
+
+    If a condition raises CalendarError, the error propagates only if none of the other conditions is false.
+    """
     return not _any_is(conditions, value=False)
 
 
 def _any_true(conditions: Iterable[Callable[[], bool]]) -> bool:
-    """Return whether any condition is true. A condition's CalendarError is ignored if another condition is true."""
+    """Return whether any condition is true.
+
+    If a condition raises CalendarError, the error propagates only if none of the other conditions is true.
+    """
     return _any_is(conditions, value=True)
 
 

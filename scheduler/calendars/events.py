@@ -302,10 +302,10 @@ def _separate_copied_events(events: Iterable[Any]) -> None:
 
 
 def _add_zones_to_series_ends(calendar: Any) -> None:
-    """Normalize each series' ``UNTIL`` to a date and time, interpreted in the series' time zone.
+    """Convert the end of each recurring event (``UNTIL``) to a full date and time, using the event's time zone.
 
-    The iCalendar library treats a floating time as UTC and a date as the start of that day, so it can drop the last
-    occurrence.
+    Otherwise the iCalendar library could drop the last occurrence, because it treats a time without a zone as UTC, and
+    a plain date as the start of that day.
     """
     calendar_zone = ZoneInfo(str(calendar["X-WR-TIMEZONE"])) if "X-WR-TIMEZONE" in calendar else None
     for event in calendar.walk("VEVENT"):

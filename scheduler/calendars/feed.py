@@ -89,9 +89,10 @@ class CalendarFeed(Struct, eq=False):
         return f"ical {self.name}"
 
     def ending_early(self, moment: datetime, zone: ZoneInfo) -> str:
-        """Describe the first event that ends at a time such as 13:59, or return an empty string if there is none.
+        """Describe the first event that seems to end a minute early, or return an empty string if there is none.
 
-        End times are exclusive, so an event that ends a minute before a quarter hour probably leaves an unintended gap.
+        End times are exclusive, so an event that ends just before a quarter hour (13:59 instead of 14:00) probably
+        leaves an unintended gap in the blackout.
         """
         event = self._current_events().ending_early(moment, zone)
         return f"{event.name or 'an event'} ends at {event.end.astimezone(zone):%H:%M on %a %Y-%m-%d}" if event else ""
@@ -181,7 +182,10 @@ class CalendarFeed(Struct, eq=False):
 
 
 class FetchedCalendar(Value):
-    """The events from a successful fetch, timestamped by both the wall clock and the monotonic clock (in seconds)."""
+    """A calendar that was fetched successfully.
+
+    The time of the fetch is stored twice: ``at`` is the wall-clock time, and ``at_monotonic`` is in monotonic seconds.
+    """
 
     events: CalendarEvents
     digest: str

@@ -192,7 +192,7 @@ def find_holidays_mistake(public_holidays: PublicHolidays) -> tuple[str, str, st
     for category in public_holidays.categories:
         if category not in tables.supported_categories:
             known = sorted(tables.supported_categories)
-            message = f"{public_holidays.country} has no holidays of category {category!r}"
+            message = f"{public_holidays.country} has no holidays in the category {category!r}"
             return "categories", message, suggest_or_list(category, known)
     if not _load_holidays(public_holidays, tables.end_year):
         message = f"no current holiday data is available for {public_holidays.country}"
@@ -212,13 +212,19 @@ OTHER_COUNTRY_NAMES = {
     "wales": "{country: GB, subdivision: WLS}",
     "northernireland": "{country: GB, subdivision: NIR}",
 }
-"""Suggested replacements for informal country names, constituent countries and Olympic (IOC) codes."""
+"""Maps names that users may enter instead of an ISO country code to the value that the error message suggests.
+
+It covers informal names (``holland``), parts of the UK (``wales``) and Olympic codes (``ger``).
+"""
 CODE_LENGTH = 3  # input this short resembles too many countries for a useful suggestion
 CLOSE = 0.8  # minimum similarity (0 to 1) for suggesting a country for a misspelled name
 
 
 def _suggest_country(country: str, countries: Collection[str]) -> str:
-    """Suggest the ISO code for a country that was given by name, in lowercase or as an Olympic code."""
+    """Return a "did you mean" hint with the ISO code for an unrecognized ``country`` value.
+
+    For example, ``Germany``, ``de`` and the Olympic code ``GER`` all lead to ``DE``.
+    """
     from holidays.registry import COUNTRIES
 
     if country.upper() in countries:

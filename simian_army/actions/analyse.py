@@ -37,7 +37,10 @@ def record_analysis(context: Context, run: Run, causes: Sequence[CauseRow], note
 
 
 def blocking_faults(context: Context) -> list[Attempt]:
-    """Return the faults of failed runs that await analysis. Until then, the affected workloads get no new faults."""
+    """Return the faults whose runs failed and have not been analysed yet.
+
+    The affected workloads get no new faults until a user records the cause with `simian analyse`.
+    """
     return [attempt for attempt in context.ledger.attempts(context.clock.now()) if attempt.stopped]
 
 

@@ -37,9 +37,10 @@ class ClusterHalt(Value):
 
 
 def halt_cluster_agent(loaded: LoadedConfig, reason: str) -> ClusterHalt:
-    """Set the halt annotation on the ConfigMap in ``halt.namespace``.
+    """Halt an in-cluster agent by annotating its halt ConfigMap, which is in the namespace ``halt.namespace``.
 
-    Nothing is changed if the kubeconfig context is found to point to a cluster other than ``cluster_uid``.
+    Nothing is changed if the cluster's UID differs from the configured ``cluster_uid``. If we lack permission to read
+    the UID, the halt goes ahead.
     """
     halt, expected = loaded.settings.halt, loaded.settings.platforms.cluster_uid
     configmap = f"{halt.namespace}/{halt.configmap}"
@@ -68,10 +69,10 @@ def agent_with_other_ledger(context: Context) -> str:
 
 
 def revert_doubt(context: Context) -> str:
-    """Return a warning if a revert from this machine may miss an in-cluster agent's faults, or else an empty string.
+    """Return a warning if `simian revert` on this machine might not find all faults injected by an in-cluster agent.
 
-    If the agent uses a different ledger, this machine can list all of the agent's active faults only from the
-    watchdog's records. That requires access to the records, and the key that the agent signed them with.
+    If the agent uses a different ledger, the command has to rely on the watchdog's records. It then needs access to
+    those records, and the key that the agent signed them with. Return an empty string if there is no such problem.
     """
     try:
         if not (agent := agent_with_other_ledger(context)):

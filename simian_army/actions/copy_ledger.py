@@ -80,9 +80,9 @@ def keep_agents_out(context: Context, earlier: EarlierLedger) -> Iterator[None]:
 
 
 def write_waiting(context: Context, earlier: EarlierLedger) -> None:
-    """Copy the earlier ledger's spooled events to the current ledger.
+    """Copy the events that are still buffered in the old ledger's spool file to the new ledger.
 
-    The spool file holds events, such as reverts, that could not be written while the earlier ledger was unavailable.
+    These are events, such as reverts, that could not be written because the old ledger was unavailable.
 
     Raises:
         LedgerError: the events cannot be read or written.

@@ -32,7 +32,7 @@ from simian_army.scheduler.monkeys import Monkeys
 
 
 def lead_day(context: Context, plan: GameDayPlan, options: DayOptions, stop: threading.Event) -> Result:
-    """Run a game day with the probes in its file. See ``DayLeader.lead`` for details and errors.
+    """Run a game day, monitored by the probes that its file defines. See ``DayLeader.lead`` for details and errors.
 
     The running agent carries out the steps. If there is none, this process acts as the fleet's leader until the game
     day ends.

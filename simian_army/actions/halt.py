@@ -24,11 +24,10 @@ if TYPE_CHECKING:
 class Halted(Value):
     """The result of halting the fleet.
 
-    The halt is recorded in the ledger as ``event``. If the ledger cannot be written, the halt file is used instead, and
-    ``ledger_error`` gives the reason.
-
-    ``doubt`` explains why an agent may not see the halt. ``cluster_only`` is True if only the ConfigMap could be
-    written.
+    - ``event``: the ledger event that records the halt.
+    - ``ledger_error``: why the ledger could not be written. In that case, the halt file is used instead.
+    - ``doubt``: a warning for the user if an agent might not notice the halt.
+    - ``cluster_only``: True if the halt could be recorded only in the cluster's halt ConfigMap.
     """
 
     reason: str
@@ -81,7 +80,11 @@ def _doubt(context: Context) -> str:
 
 
 class Resumed(Value):
-    """The result of resuming a fleet: the sources whose halts were lifted, any errors, and the remaining halts."""
+    """The result of resuming a halted fleet.
+
+    ``lifted`` names the places from which a halt was removed, such as the ledger or the halt file. ``failed`` holds the
+    error messages, and ``left`` shows which halts remain.
+    """
 
     was_halted: bool
     lifted: Sequence[str]
@@ -95,7 +98,10 @@ class Resumed(Value):
 
 
 def resume_fleet(halts: HaltReader, reason: str) -> Resumed:
-    """Lift every fleet-wide halt, then read all halt sources again. Namespace halts remain."""
+    """Lift every halt that applies to the whole fleet, then check which halts remain.
+
+    Halts on individual namespaces are not lifted.
+    """
     found = halts.survey()
     if not any(answer.trouble or _fleet_halts(answer) for answer in found):
         return Resumed(was_halted=False, lifted=[], failed=[], left=found)

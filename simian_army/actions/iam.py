@@ -26,9 +26,9 @@ _START, _PASS_ROLE = "ec2:StartInstances", "iam:PassRole"
 
 
 def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Mapping[str, list[Statement]]:
-    """Return the IAM statements for the agent's identity and each configured role.
+    """Return the required IAM policy statements, grouped by who needs them: the agent or a configured role.
 
-    ``faults`` names additional faults that game days need.
+    ``faults`` names extra faults to grant permissions for, such as those that only game days use.
 
     Raises:
         UsageError: nothing needs AWS, or a fault is for another platform.
@@ -53,10 +53,10 @@ def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Ma
 def _with_schedules(
     section: sections.Aws, reach: Reach, actions: set[str]
 ) -> tuple[list[Statement], dict[str, list[Statement]]]:
-    """Return the agent's IAM statements for ``actions``, and the statements for the EventBridge Scheduler role.
+    """Return two sets of IAM statements: the agent's, which allow ``actions``, and the EventBridge Scheduler role's.
 
-    The Scheduler restarts a stopped instance if the agent fails to. The second result is empty if that role is not
-    used.
+    EventBridge Scheduler is a safety net that starts a stopped instance again if the agent does not. The second set is
+    empty if the Scheduler is not used.
     """
     if not section.scheduler_role or _PASS_ROLE not in actions:
         return reach.statements({action for action in actions if not action.startswith(SCHEDULING)}), {}
@@ -69,7 +69,7 @@ def _with_schedules(
 def _of_faults(settings: Settings, more: Sequence[str]) -> Iterator[str]:
     for name in more:
         if (platform := pick("fault", name).options.platform) != AWS:
-            raise UsageError(f"--fault {name} is a {platform} fault, so it needs no AWS permissions")
+            raise UsageError(f"--fault {name}: this fault runs on {platform}, so it needs no AWS permissions")
     needed = [permission for name in more for permission in pick("fault", name).options.permissions]
     for monkey in settings.monkeys:
         for options in (pick("fault", name).options for name in fault_names(monkey) if monkey.on == AWS):

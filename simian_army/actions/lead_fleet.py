@@ -32,10 +32,10 @@ class Leadership(Struct):
 
 @contextmanager
 def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator[Leadership]:
-    """Take the leader lease, clean up after earlier crashes, and serve `simian revert` requests.
+    """Make this process the fleet's leader for the duration of the ``with`` block.
 
-    All faults are reverted on exit. A dry run skips all of these steps: it changes nothing, so it can run alongside an
-    agent.
+    It acquires the lease, recovers any faults left by a crash, and serves `simian revert` requests. On exit, it reverts
+    all faults. A dry run skips all of this, so it can run alongside an agent.
 
     Raises:
         LeaseTaken: an agent has just taken the lease.

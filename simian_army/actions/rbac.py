@@ -27,10 +27,10 @@ if TYPE_CHECKING:
 
 
 class RbacRequest(Value):
-    """The options of `simian rbac`, apart from the configuration.
+    """The command-line options of `simian rbac`.
 
-    - ``home``: the namespace that the fleet's pods will run in.
-    - ``deployments``: the names of the fleet's Deployments.
+    - ``home``: the namespace that Simian Army's own pods will run in.
+    - ``deployments``: the names of Simian Army's own Deployments.
     - ``faults``: faults that game days need in addition to those of the monkeys.
     - ``owners``: the API group and resource of each custom workload that owns pods.
     """

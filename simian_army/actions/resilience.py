@@ -46,7 +46,7 @@ class WorkloadTest(Struct):
         """Run the tests to completion, and return the run's events.
 
         Raises:
-            UsageError: the workload is unknown, or the agent is unresponsive or does not share our configuration.
+            UsageError: the workload is unknown, or the agent is unresponsive or uses a different configuration.
             Refused: another `simian` command holds the leader lease.
             AgentGone: the agent stopped during the tests.
         """
@@ -124,7 +124,10 @@ def patch_yaml(patch: VerifiedPatch) -> str:
 
 
 def _names_first(value: Any) -> Any:
-    """Move ``name`` to the front of each mapping in a manifest, because the ledger stores keys in sorted order."""
+    """Return a copy of a manifest in which ``name`` is the first key of every mapping that has one.
+
+    This restores the conventional order, which is lost when the ledger sorts the keys alphabetically.
+    """
     if isinstance(value, Mapping):
         return {key: _names_first(value[key]) for key in sorted(value, key=lambda key: key != "name")}
     return [_names_first(each) for each in value] if isinstance(value, list | tuple) else value

@@ -1,7 +1,9 @@
-"""Revert faults before their deadline, in one run or in all runs, for `simian revert` and the console.
+"""Revert active faults early, for `simian revert` and the console.
 
-An active fault is recorded in three places: the ledger, a signed mark on its target, and a watchdog record in a folder
-or a Secret. If the ledger is unavailable, the marks and records are enough. An empty ``run`` means all runs.
+An active fault is recorded in three places: the ledger, a signed mark (annotation or tag) on its target, and a watchdog
+record in a folder or a Secret. If the ledger is unavailable, faults are found through the other two.
+
+The functions here take a run ID, ``run``. Pass an empty string to revert the faults of all runs.
 """
 
 from __future__ import annotations
@@ -104,7 +106,7 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
 
 
 def also_reverted(event: AuditEvent) -> str:
-    """Return a message that explains why another run's fault was also reverted."""
+    """Return a message that an orphaned fault from another run was reverted along with the requested ones."""
     return f"also reverted: {target_name(event)} (run {event.run}), because no process was managing that fault"
 
 
@@ -184,7 +186,10 @@ class LeftWithoutLedger(Value):
 def revert_without_ledger(
     loaded: LoadedConfig, run: str, why: str, on_reverted: Callable[[RevertedFault], None]
 ) -> LeftWithoutLedger:
-    """Find active faults from the watchdog's records and the fault marks on targets, and revert them.
+    """Revert active faults while the ledger is unavailable.
+
+    The faults are found through the watchdog's records, and through the annotations or tags that they left on their
+    targets.
 
     Raises:
         UsageError: none of the faults that were found belongs to the run.
@@ -194,7 +199,7 @@ def revert_without_ledger(
         if not found.orphans and (problem := context.ledgerless_revert.wrong_cluster()):
             return LeftWithoutLedger([], [*found.doubts, problem], [])
         if run and not found.orphans and not found.doubts:
-            raise NothingHeld(f"no fault mark or watchdog record was found for run {run}")
+            raise NothingHeld(f"no watchdog record or fault mark (annotation or tag) was found for run {run}")
         unwritten: set[str] = set()
 
         def reverted(fault: RevertedFault) -> None:

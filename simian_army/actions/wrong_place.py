@@ -36,7 +36,9 @@ def still_open(fault: Fault, run: str, reason: str) -> str:
 
 
 def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
-    """Return a message for each fault that the agent reported as stuck in another cluster, account or server.
+    """Return a message for each fault that the agent failed to revert because it is connected to the wrong place.
+
+    Such a fault was injected in a different cluster, account or server.
 
     An empty ``run`` means all runs.
 
@@ -54,10 +56,10 @@ def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
 
 
 def held_elsewhere(loaded: LoadedConfig) -> list[str]:
-    """Return a message for each active fault that is in a cluster, account or server other than the connected one.
+    """Return a message for each active fault that was injected in a cluster, account or server we are not connected to.
 
-    If an agent is running, its connections count instead of this process's. If the ledger or the platforms are
-    unavailable, return an empty list, because `simian halt` must work without them.
+    If an agent is running, report the faults that the agent cannot reach instead, since it performs the reverts. If the
+    ledger or the platforms are unavailable, return an empty list, because `simian halt` must work without them.
     """
     with suppress(SimianError), open_context(loaded) as context, ExitStack() as closing:
         held = [intent for intent, _ in context.ledger.open_faults() if IntentData.of(intent).is_held]

@@ -37,8 +37,8 @@ CONTROLLER_DELAY = timedelta(minutes=1)
 LONGEST_ROLLOUT = timedelta(hours=1)
 """The longest time that a rollout is assumed to take.
 
-A new leader may find a rollout already in progress. If the workload had a fault within this time, the fault may have
-caused the rollout, so no monkey runs after it.
+When a new leader finds a rollout in progress, it looks this far back for a fault on the workload. If there was one, the
+fault may have caused the rollout, so the rollout does not trigger any monkey.
 """
 
 
@@ -113,7 +113,7 @@ class AfterRollouts(Struct):
         self._numbers = numbers
 
     def _had_faults(self, within: timedelta) -> set[str]:
-        """Return the IDs of the targets on which a fault began or ended no more than ``within`` ago."""
+        """Return the IDs of the targets where a fault recently began or ended. ``within`` is how far back to look."""
         events = self._context.ledger.query(since=self._context.clock.now() - within)
         real = (event for event in events if event.phase in FAULT_PHASES and not event.dry_run)
         return {event.target for event in real if AnyData.of(event).fault != TEST_POD}
@@ -143,7 +143,10 @@ class AfterRollouts(Struct):
         self._awaited = {awaited.run.id: awaited for awaited in found if awaited.run.entry in self.schedules}
 
     def _run_if_due(self, awaited: AwaitedRun, revision: Revision | None) -> None:
-        """Run the monkey if the workload has been stable for the ``rest`` period and the schedule's window is open."""
+        """Start a pending post-rollout run if the workload has been stable for long enough (the schedule's ``rest``).
+
+        If the schedule has a ``between`` window, the current time must also be within it.
+        """
         run, uid, clock = awaited.run, awaited.workload.id, self._context.clock
         if revision is None:
             self._give_up(awaited, "the workload no longer exists")

@@ -68,7 +68,7 @@ class Trigger(Protocol):
 
 
 class GameDayWork(PeriodicWork, Protocol):
-    """Runs the game days that GameDay objects define."""
+    """The agent's background task that runs the game days defined by GameDay custom resources."""
 
     def stop_days(self) -> None:
         """Signal all game days to stop, without waiting, because this agent is no longer the leader."""
@@ -127,10 +127,10 @@ class Agent(Struct):
         return RequestHandler(self.recovery, self.force_close)
 
     def run(self) -> int:
-        """Run as either a standby or the leader until ``stopping`` is set.
+        """Run the agent until ``stopping`` is set, and return the number of faults that it could not revert on exit.
 
-        Active faults are reverted on time in both states, but only the leader injects new ones. Return the number of
-        faults that could not be reverted at shutdown.
+        The agent waits on standby whenever it is not the leader. A standby injects no new faults, but still reverts its
+        active ones on time.
         """
         still_held: list[HeldFault] = []
         fault_holder = self.engine.fault_holder
@@ -257,7 +257,7 @@ class Agent(Struct):
             self.engine.fire(entry, at, only=group)
 
     def _announced(self, name: str, at: datetime) -> AnnouncementGuard | None:
-        """Return a guard that restricts this run to the faults that the targets' owners were notified of in advance.
+        """Return a guard that lets this run inject only the faults that were announced to the targets' owners.
 
         If no fault was announced, skip the run and return None.
         """

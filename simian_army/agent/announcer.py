@@ -48,15 +48,15 @@ AHEAD = timedelta(seconds=10)
 """Extra lead time for each announcement, to allow for the time that sending notifications takes."""
 
 MAX_DELAY = timedelta(minutes=1)
-"""How late an announcement may be sent, for example after a change of leader, before the run is skipped.
+"""A run is skipped if its announcement is overdue by more than this, for example after a change of leader.
 
-The delay may also never exceed half of the monkey's notice period (``announce``).
+If half of the monkey's notice period (``announce``) is shorter, that limit applies instead.
 """
 
 COUNTED = timedelta(hours=1)
-"""To predict a run's targets, the announcer first simulates the runs that are due up to this long before it.
+"""How much of the schedule leading up to a run is simulated in order to predict that run's targets.
 
-Without a limit, the simulation would be slow for monkeys that run frequently.
+Earlier runs affect the choice of targets, but simulating all of them would be slow for monkeys that run frequently.
 """
 
 BEGUN = frozenset({Phase.SKIPPED, Phase.FIRED})
@@ -69,7 +69,8 @@ NAMED = 3
 class Announcer(Struct):
     """Notifies the targets' owners of upcoming runs. Create a new instance each time the agent becomes the leader.
 
-    - ``upcoming``: yields a monkey's scheduled run times after a given time. ``zone`` is the fleet's time zone.
+    - ``upcoming``: yields a monkey's scheduled run times after a given time.
+    - ``zone``: the fleet's time zone.
     - ``_decided``: the runs that no longer need an announcement, by monkey and time.
     - ``_problems``: why a run could not be announced yet.
     - ``_told``: the events for notifications that have been sent but not yet recorded in the ledger.
@@ -87,7 +88,7 @@ class Announcer(Struct):
         return self.agent.context
 
     def run_once(self) -> None:
-        """Announce each run whose announcement is due.
+        """Send the announcements that are now due for upcoming runs.
 
         Raises:
             LedgerError: the ledger is unavailable; the next call tries again.
@@ -110,7 +111,7 @@ class Announcer(Struct):
                     yield name, at
 
     def _lengths(self) -> Mapping[str, timedelta]:
-        """Return the advance notice (``announce``) of each monkey that has one, by monkey name."""
+        """Return how far in advance each monkey announces its runs. Monkeys without ``announce`` are left out."""
         return {name: entry.announce for name, entry in self.agent.entries.items() if entry.announce}
 
     def _decide(self, name: str, at: datetime, now: datetime) -> bool:
@@ -145,8 +146,8 @@ class Announcer(Struct):
     def _forecast(self, name: str, at: datetime) -> Forecast:
         """Predict which faults monkey ``name`` will inject in its run at time ``at``.
 
-        Earlier runs can change the selection, so the prediction also simulates the preceding runs of all monkeys on
-        this platform that announce their faults.
+        The choice of targets depends on the runs that come before it, so those are simulated first. The simulation
+        includes every monkey that uses the same platform and has ``announce`` set.
 
         Raises:
             PlatformError, LedgerError: the targets or the ledger could not be read.
@@ -173,7 +174,7 @@ class Announcer(Struct):
         return list(problems)
 
     def _event(self, run: Run, owners: Sequence[str], owned: FaultsByOwner) -> AuditEvent:
-        """Return the announcement event for these owners."""
+        """Return the ANNOUNCED event that informs ``owners`` of the faults that ``run`` will inject, and when."""
         local = run.at.astimezone(self.zone)
         first, *others = [workload_of(fault.target) for fault in owned.faults.values()]
         announcement = Announcement(
@@ -198,7 +199,10 @@ class Announcer(Struct):
         return self._context.event_factory.create(Phase.ANNOUNCED, run, about, data)
 
     def _record(self) -> None:
-        """Write the sent announcements to the ledger. A run injects only faults whose announcement is recorded."""
+        """Record in the ledger which announcements have been sent.
+
+        Until its announcement is recorded there, a fault cannot be injected.
+        """
         if self._told:
             self._context.ledger.append(*(replace(event, run="") for event in self._told))
             self._told.clear()
@@ -223,7 +227,7 @@ class AudienceGuard(Value):
 
 
 class FaultsByOwner(NamedTuple):
-    """The faults to announce to one set of owners, and the targets that those faults affect.
+    """The contents of one announcement: the upcoming faults that concern the same owners, and the affected targets.
 
     - ``faults``: one fault for each combination of fault kind and group (workload).
     - ``harmed``: one affected target per group, keyed by the group's name, or by the target's ID if it has no group.
@@ -236,8 +240,8 @@ class FaultsByOwner(NamedTuple):
 def _by_owners(faults: Iterable[Fault]) -> Mapping[tuple[str, ...], FaultsByOwner]:
     """Group faults by the owners who must be notified of them.
 
-    A fault can harm targets indirectly, as a node fault harms the node's pods. In that case, the direct target (the
-    node) is included only if it has an owner.
+    The owners of indirectly harmed targets are included. For example, a node fault is announced to the owners of the
+    node's pods. The node itself is then listed only if it has an owner too.
     """
     found: dict[tuple[str, ...], FaultsByOwner] = {}
     for fault in faults:

@@ -32,7 +32,10 @@ POLL_INTERVAL = 2.0
 """Seconds between checks for approvals."""
 
 GUARD = "approval"
-"""The name shown as the denying guard if a fault is not approved in time, or cannot be injected once approved."""
+"""The guard name to record when a fault is denied because it was not approved in time.
+
+It is also used if an approved fault can no longer be injected.
+"""
 
 
 class ApprovalWatcher(Struct):

@@ -21,7 +21,7 @@ class Audience(Protocol):
 
 
 class NullAudience:
-    """The audience of a process that sends no notifications."""
+    """A no-op ``Audience``, for processes that do not send notifications."""
 
     def hears(self, phase: Phase, owners: Collection[str]) -> bool:
         """Return False, because there are no recipients."""

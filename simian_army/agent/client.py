@@ -105,6 +105,6 @@ def no_answer(seconds: float) -> UsageError:
     """Return the error for an agent that does not respond."""
     return UsageError(
         f"the agent did not respond within {seconds:.0f} s. `{simian('status')}` shows whether it is running. "
-        "If the agent is running, it uses a different ledger from this command: "
+        "If it is, the agent and this command probably use different ledgers: "
         f"see {manual_page('guides/cluster.md#leader')}"
     )

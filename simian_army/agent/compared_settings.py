@@ -27,7 +27,10 @@ class ComparedSettings(Value):
     digests: Json
 
     def different(self, others: Json) -> list[str]:
-        """Return the keys whose digests differ from ``others``, or that only one side has."""
+        """Return the configuration keys whose hashes differ between ``digests`` and ``others``.
+
+        A key that is missing from either mapping counts as different.
+        """
         return [key for key in {**self.digests, **others} if self.digests.get(key) != others.get(key)]
 
     def check(self, request: AuditEvent, config: str) -> None:

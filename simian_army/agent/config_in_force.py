@@ -33,7 +33,7 @@ RECENT = timedelta(seconds=30)
 
 
 class FleetAccess(Value):
-    """Everything that a process needs to look up the fleet's leader, or to record its configuration in the ledger.
+    """The dependencies for looking up the fleet's leader, and for recording this process's settings in the ledger.
 
     ``settings`` come from the process's own configuration. ``spool`` buffers events while the ledger is unreachable.
     """
@@ -48,7 +48,10 @@ class FleetAccess(Value):
 
 
 def publish_config(fleet: FleetAccess, settings: ComparedSettings, *, by_command: bool = False) -> None:
-    """Publish the configuration that this process uses as leader. The leader may be an agent or a command."""
+    """Record this leader's settings in the ledger, so that CLI commands can compare them with their own.
+
+    ``by_command`` is True if the leader is a command such as `simian once`, rather than an agent.
+    """
     _publish(fleet, ConfigData(settings=settings.digests, by_command=by_command))
 
 
@@ -73,9 +76,9 @@ class ConfigInForce(Value):
 
     - ``file``: the configuration's path on the agent's machine.
     - ``since``: when the agent loaded the configuration.
-    - ``dry_run``: the agent injects nothing.
-    - ``by_command``: the leader is a standalone command, not an agent.
-    - ``is_this_file``: all values in the two configurations are the same.
+    - ``dry_run``: True if the agent is in dry-run mode.
+    - ``by_command``: True if the leader is a command such as `simian once`, not an agent.
+    - ``is_this_file``: True if all values in the two configurations are the same.
     - ``different``: the keys whose values differ. Only keys that affect fault injection are compared.
     - ``refused``: why the agent rejected a newer version of its file; empty if it uses the latest version.
     - ``decided``: when the agent last loaded or rejected a version.
@@ -112,8 +115,8 @@ class ConfigInForce(Value):
 class Leader(Value):
     """The process that holds the leader lease: an agent, or a command such as `simian once` if no agent is running.
 
-    ``config`` is None if the leader has not recorded its configuration in the ledger. Older versions of Simian Army
-    never do.
+    ``config`` is None if the leader has not recorded its configuration in the ledger, for example because it runs an
+    older version of Simian Army.
     """
 
     holder: Mapping[str, Any]

@@ -27,7 +27,10 @@ LISTED = 3
 """An event lists at most this many new findings and this many resolved findings."""
 
 LOOK_BACK = (timedelta(days=4), timedelta(days=400))
-"""How far back to search the ledger for the previous run: a few days first, then over a year for rare schedules."""
+"""How far back to search the ledger for a monkey's previous run.
+
+The short period is tried first. The long one is a fallback for monkeys that rarely run.
+"""
 
 RANKS = {"error": 2, "warning": 1}
 """The order of severities. Any other severity, including a plug-in's own, ranks as 0."""

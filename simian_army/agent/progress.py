@@ -14,11 +14,12 @@ _DAEMONSET_COUNTS = ("currentNumberScheduled", "updatedNumberScheduled", "number
 class Progress(Value):
     """The state of a workload's latest rollout.
 
-    - ``serving``: how many new pods are certain to be ready.
-    - ``unfinished``: why the rollout is not complete; empty if it is.
-    - ``is_untouched``: the old pods still serve all traffic.
-    - ``plans_gap``: the strategy stops all old pods before it starts a new one.
-    - ``is_draining``: a ``Recreate`` Deployment is still stopping its old pods, so it has no new revision number yet.
+    - ``serving``: the number of new pods that are known to be ready.
+    - ``unfinished``: the reason why the rollout is incomplete, or an empty string once it has completed.
+    - ``is_untouched``: True if the old pods still serve all traffic.
+    - ``plans_gap``: True if downtime is expected, because the strategy stops all old pods before it starts a new one.
+    - ``is_draining``: True if a ``Recreate`` Deployment is still stopping its old pods, and so has no new revision
+      number yet.
     """
 
     serving: int = 0

@@ -31,7 +31,7 @@ TOO_OLD = timedelta(seconds=30)
 """A run request that was sent to a previous leader is ignored if it is older than this."""
 
 STOP_TIMEOUT = 5.0
-"""Seconds that a CLI command waits on exit for its background thread to finish responding to a request."""
+"""How many seconds an exiting CLI command waits for its request-handling thread to finish."""
 
 
 class RequestHandler(Value):
@@ -71,7 +71,7 @@ class RequestHandler(Value):
                 self.refuse(request, error)
 
     def force_close(self, request: AuditEvent) -> None:
-        """Close the stuck faults of a run without reverting them."""
+        """Handle a `simian revert --force` request: record a run's stuck faults as closed, without reverting them."""
         try:
             reason = RequestData.of(request).reason
             self.force_closer.force(_run_id(request), request.actor, reason, request.seq)
@@ -100,7 +100,8 @@ class RequestReader(Struct):
 
     - ``begin_other``: called for every request except a revert or a force-close. In an agent, it starts the requested
       run. In any other process, it raises an error.
-    - ``start``: calls the handler for a revert or a force-close. These can be slow, so it may use another thread.
+    - ``start``: the function that runs the handler for a revert or a force-close. It may do so in another thread,
+      because these requests can be slow.
     - ``_last``: the number of the last ledger row that was read.
     """
 
@@ -112,8 +113,8 @@ class RequestReader(Struct):
     def answer_earlier(self, leader_since: datetime) -> None:
         """Respond to requests that the previous leader left unanswered. Call this once, after crash recovery.
 
-        A request is not executed if it was sent before ``leader_since``, or if its sender has stopped waiting. The
-        exception is a revert request, which never expires while a fault that began before it is still active.
+        A request is rejected if it was sent before ``leader_since``, or if its sender has stopped waiting. Revert
+        requests are the exception: even an old one is carried out if a fault that predates it is still active.
 
         Raises:
             LedgerError: the ledger cannot be read.

@@ -28,7 +28,7 @@ ALWAYS = (DEPLOYMENT, STATEFULSET)
 """The workload kinds that must be readable."""
 
 OPTIONAL = (DAEMONSET, ARGO)
-"""The workload kinds that are skipped if they cannot be read."""
+"""The workload kinds whose rollouts are watched on a best-effort basis: they are skipped if they cannot be listed."""
 
 NUMBERS = {DEPLOYMENT: "deployment.kubernetes.io/revision", ARGO: "rollout.argoproj.io/revision"}
 """Maps each workload kind that uses ReplicaSets to the annotation that holds its revision number."""
@@ -70,11 +70,11 @@ class Release(Value):
 class Revision(Value):
     """A snapshot of a workload: its newest release, and how far that release has been rolled out.
 
-    - ``rolls_out``: some of the workload's pods do not run this revision yet, or the rollout has failed.
-    - ``rests``: all pods run this revision and are available. While a single pod is being replaced, both ``rests`` and
-      ``rolls_out`` are False.
-    - ``is_ahead``: the pod template may be newer than the revision, because the workload is paused or is stopping its
-      old pods, or because its controller has not caught up.
+    - ``rolls_out``: True if some of the workload's pods do not run this revision yet, or the rollout has failed.
+    - ``rests``: True if all pods run this revision and are available. While a pod is being replaced outside a rollout,
+      both ``rests`` and ``rolls_out`` are False.
+    - ``is_ahead``: True if the pod template may be newer than the revision, because the workload is paused or is
+      stopping its old pods, or because its controller has not caught up.
 
     These fields apply only to an Argo Rollout:
 
@@ -95,7 +95,7 @@ class Revision(Value):
 
     @property
     def number(self) -> str:
-        """The revision of the workload's newest release."""
+        """The workload's latest revision number or, for a StatefulSet, the name of its latest ControllerRevision."""
         return self.release.revision
 
 
@@ -117,7 +117,7 @@ class RevisionReader(Struct):
     _releases: dict[str, dict[str, tuple[object, Sequence[Release]]]] = field(default_factory=dict)
 
     def read(self) -> Sequence[Revision]:
-        """Return every workload in the configured namespaces that has a revision.
+        """Return the current revision of each workload in the configured namespaces, skipping any that has none yet.
 
         Raises:
             PlatformError: the Deployments or StatefulSets cannot be listed.
@@ -138,7 +138,7 @@ class RevisionReader(Struct):
         return revisions if self.cluster.clock.monotonic() - read_at < seconds else self.read()
 
     def has_argo(self) -> bool:
-        """Return True if the cluster serves Argo Rollouts.
+        """Return True if the Argo Rollouts API is installed in the cluster.
 
         Raises:
             PlatformError: API discovery failed.
@@ -146,9 +146,10 @@ class RevisionReader(Struct):
         return self.cluster.finder.catalog.serves(ARGO_ROLLOUT)
 
     def _read_optional(self, kind: str) -> Sequence[Revision]:
-        """Return the workloads of an optional kind, such as DaemonSets.
+        """Return the revisions of all DaemonSets or all Argo Rollouts, without failing if they cannot be listed.
 
-        After a transient error, return the previous result, so that no rollout is missed.
+        If access is forbidden, return an empty list. After any other API error, return the previous result, so that no
+        rollout is missed.
         """
         try:
             found = self._read_kind(kind) if kind != ARGO or self.has_argo() else []
@@ -247,9 +248,9 @@ def pod_hash_of(replica_set: Json) -> str:
 def name_revision(cluster: Kubernetes, revision: Revision) -> tuple[str, bool]:
     """Return ``(name, is_newest)`` for the ReplicaSet or ControllerRevision that stores this revision.
 
-    ``is_newest`` is True if the workload has no such object that was created later. A normal rollout creates a new
-    object, whereas ``kubectl rollout undo`` reuses an old one. The revision number would not show the
-    difference, because a Deployment renumbers the reused object.
+    ``is_newest`` is True if that object is the workload's most recently created one. This distinguishes a normal
+    rollout, which creates a new object, from ``kubectl rollout undo``, which reuses an old one. The revision number
+    would not show the difference, because a Deployment renumbers the reused object.
 
     Raises:
         PlatformError: the revisions cannot be listed, or this revision is not among them.

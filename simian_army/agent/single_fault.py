@@ -47,7 +47,7 @@ class SingleFaultMonkey(Value):
 
     @property
     def needs(self) -> Needs:
-        """The wrapped monkey's requirements, limited to this fault kind."""
+        """The wrapped monkey's ``Needs``, with its list of faults reduced to the one chosen kind."""
         return replace(self.monkey.needs, faults=(self.kind,))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:
@@ -55,7 +55,10 @@ class SingleFaultMonkey(Value):
         return self.monkey.want(candidates, rng)
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
-        """Return how often the wrapped monkey injects faults into this group."""
+        """Ask the wrapped monkey how often to inject faults into the workload whose pods or instances are ``members``.
+
+        The result is a rate, a message that explains why the workload is skipped, or None if no rate is configured.
+        """
         return group_pace_of(self.monkey)(members)
 
     def propose(self, candidates: Sequence[Target], rng: Random) -> Iterable[Fault | Finding]:

@@ -1,4 +1,4 @@
-"""Build the long-running agent from the application, adding its scheduler and background tasks."""
+"""Build the long-running agent by adding a scheduler and background tasks to an ``App``."""
 
 from __future__ import annotations
 
@@ -52,7 +52,10 @@ def _trigger(monkeys: Monkeys, agent: Agent) -> Trigger:
 def _runs_after_rollouts(
     settings: Settings, monkeys: Monkeys, workloads: RevisionReader | None
 ) -> Callable[[Agent], AfterRollouts] | None:
-    """Return a factory that creates the rollout watcher for each term as leader; None if no monkey needs one."""
+    """Return a factory for the task that runs monkeys after rollouts, or None if no monkey needs that task.
+
+    The agent calls the factory each time it becomes the leader.
+    """
     schedules = monkeys.after_rollouts
     if not schedules or not workloads:
         return None

@@ -67,7 +67,7 @@ def build_app(
     start_watchdog: Callable[[], None] | None = None,
     stopping: threading.Event | None = None,
 ) -> Iterator[App]:
-    """Build the fleet with its engine; see ``build_fleet`` and ``add_engine``."""
+    """Yield a complete ``App`` that can inject and revert faults. This combines ``build_fleet`` and ``add_engine``."""
     with build_fleet(context, dry_run=dry_run, stopping=stopping) as fleet, add_engine(fleet, start_watchdog) as app:
         yield app
 

@@ -67,7 +67,7 @@ class Context(Value):
 
     @property
     def day_locks(self) -> DayLocks:
-        """The locks that show which game days are currently being run by some process."""
+        """The game day locks. A process holds a game day's lock for as long as it is running that game day."""
         settings, file = self.loaded.settings, local_ledger_path(self.loaded)
         url = settings.ledger.get_secret_value()
         return day_locks_of(settings.fleet, url, file, self.event_factory.actor, self.clock)
@@ -193,7 +193,7 @@ def fleet_key(loaded: LoadedConfig) -> bytes:
 
 
 def fleet_seed(loaded: LoadedConfig) -> str:
-    """Return the seed for all random choices. By default, it is derived from the fleet key."""
+    """Return the seed for all random choices. Unless ``seed`` is set, it is derived from the fleet's signing key."""
     fleet = loaded.settings.fleet
     derived = hmac.new(fleet_key(loaded), f"seed {fleet}".encode(), hashlib.sha256).hexdigest()[:16]
     return loaded.settings.seed or derived

@@ -96,7 +96,11 @@ def _cluster_uid(fleet: Fleet) -> str:
 
 
 def _find_workloads(fleet: Fleet) -> tuple[Iterable[Target], list[str]]:
-    """Return one target for each workload, and the namespaces, regions or platforms that could not be read."""
+    """Find the workloads to list in the coverage table.
+
+    Return a pair: one ``Target`` per workload, and a list of the namespaces, regions or platforms that could not be
+    read.
+    """
     searches: list[Callable[[], tuple[list[Target], list[str]]]] = [
         entry.search for entry in fleet.entries.values() if entry.monkey.needs.faults and not _on_kubernetes(entry)
     ]
@@ -138,7 +142,10 @@ def _search_cluster(cluster: Kubernetes) -> tuple[list[Target], list[str]]:
 
 
 class _Candidate(Value):
-    """A workload and a sample target from it. On Kubernetes, the sample is a pod built from the pod template."""
+    """A workload in the coverage table, together with one representative pod or instance (``member``).
+
+    On Kubernetes, ``member`` is not a live pod, but is built from the workload's pod template.
+    """
 
     workload: Target
     member: Target
@@ -168,7 +175,7 @@ class _ConfiguredFault(Value):
         return is_indirect or self.target_in(candidate) is not None
 
     def target_in(self, candidate: _Candidate) -> Target | None:
-        """Return the object that this fault would target: the workload itself, or a sample member such as a pod.
+        """Return the object that this fault would target: the workload itself, or its representative pod or instance.
 
         Return None if the fault targets some other kind of object.
         """
@@ -282,6 +289,9 @@ def _short_name(workload: Target) -> str:
 
 
 def _with_unique_names(rows: Sequence[WorkloadCoverage]) -> list[WorkloadCoverage]:
-    """Name rows by their full IDs if their names clash, as a Deployment's and a StatefulSet's can."""
+    """Return the rows, with each duplicate name replaced by the workload's full ID.
+
+    For example, a Deployment and a StatefulSet can have the same name.
+    """
     counts = Counter(row.name for row in rows)
     return [row if counts[row.name] == 1 else replace(row, name=row.id) for row in rows]

@@ -1,7 +1,9 @@
 """Build the components that select and check faults: platforms, fault kinds, monkeys and guards.
 
-These are all that a read-only command needs. `build_fleet` creates them in dependency order. The one exception is
-`TimeLeft`, which depends on the halt reader but is created first, so the reader is assigned to it later.
+Read-only commands need only these components; `build.py` adds the ones that inject faults.
+
+`build_fleet` creates each component after its dependencies. The exception is `TimeLeft`, which is created before the
+`HaltReader` that it needs, and receives the reader afterwards.
 """
 
 from __future__ import annotations

@@ -58,7 +58,7 @@ def known_names(loaded: LoadedConfig) -> KnownNames:
 def open_steady_states(
     context: Context, file: Path, connected: ConnectedPlatforms | None = None
 ) -> Iterator[SteadyStates]:
-    """Yield the monitors for the steady states that a game day file defines.
+    """Set up the steady-state probes from a game day file, and yield a function that creates each step's monitor.
 
     If ``connected`` is not given and a probe needs a platform, this function connects to the platforms.
 

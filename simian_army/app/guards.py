@@ -127,7 +127,7 @@ def all_guards(inputs: GuardInputs) -> list[Guard]:
 
 
 def configured_identities(settings: Settings) -> dict[str, frozenset[str]]:
-    """Return the cluster UID, AWS accounts and toxiproxy endpoints in which faults are allowed, by platform."""
+    """Return where each platform may inject faults: the configured cluster UID, AWS accounts or toxiproxy endpoints."""
     platforms = settings.platforms
     return {
         "kubernetes": frozenset({platforms.kubernetes.cluster_uid} - {""} if platforms.kubernetes else ()),

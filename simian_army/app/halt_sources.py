@@ -28,11 +28,14 @@ if TYPE_CHECKING:
     from simian_army.core.protocols import Platform
 
 CLUSTER_TIMEOUT = 3.0
-"""The timeout in seconds for a command to read the halt state from the cluster."""
+"""How many seconds a CLI command waits for the API server when it checks whether the fleet is halted."""
 
 
 def halt_reader(context: Context, platforms: Mapping[str, Platform]) -> HaltReader:
-    """Return a reader for the fleet's halt sources. It reuses the open connections, and records halts in the ledger."""
+    """Return a reader that checks the ledger, the halt file and the cluster for a halt (an emergency stop).
+
+    The reader reuses the existing connections, and records the halts that it finds in the ledger.
+    """
     loaded, ledger, event_factory = context.loaded, context.ledger, context.event_factory
     sources: list[HaltSource] = [
         LedgerSource(ledger, event_factory),
@@ -65,7 +68,7 @@ def open_halts(
 
 
 def halt_file(loaded: LoadedConfig) -> FileSource:
-    """Return the halt source for the local file whose existence halts the fleet."""
+    """Return the ``FileSource`` for the configured halt file. The fleet is halted for as long as that file exists."""
     return FileSource((loaded.file.parent / loaded.settings.halt.file).absolute())
 
 

@@ -48,7 +48,11 @@ def lease_of(loaded: LoadedConfig, place: LeasePlace, clock: Clock) -> RenewedLe
 
 
 def day_locks_of(fleet: str, url: str, file: Path, actor: str, clock: Clock) -> DayLocks:
-    """Return the game day locks, given the ledger's URL and the base path for its files."""
+    """Return the locks that show whether the process running a game day is still alive.
+
+    ``file`` is the base path for the lock files. If ``url`` points to a PostgreSQL ledger, each lock is also taken on
+    the server, so that other machines can see it.
+    """
 
     def on_server(name: str) -> LeaseStore:
         from simian_army.agent.leader.postgres import PostgresLeaseStore

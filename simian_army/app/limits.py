@@ -32,7 +32,7 @@ def _monkey_limits(monkey: MonkeyEntry) -> Limits:
 
 
 def working_week(settings: Settings) -> WorkingWeek:
-    """Return the configured working days, including holidays and the time zone."""
+    """Return the calendar of working days, built from the configured weekdays, public holidays and time zone."""
     budget = settings.safety.budget
     week = WorkingWeek(ZoneInfo(settings.timezone), weekdays=budget.workdays)
     return replace(week, is_holiday=budget.holidays.public_holidays.has) if budget.holidays else week

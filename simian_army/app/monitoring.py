@@ -89,7 +89,7 @@ class Monitoring:
         notify_all(event, (self._log_own, self._once.handle))
 
     def _handle_others(self, event: AuditEvent) -> None:
-        """Update the metrics and send notifications for an event from another process, unless it is from a dry run."""
+        """Update the metrics and send notifications for an event that another process wrote. Dry runs are ignored."""
         if not event.dry_run:
             self._once.handle(event)
 
@@ -104,7 +104,7 @@ class Monitoring:
 
     @contextmanager
     def reporting_coverage(self, fleet: Fleet) -> Iterator[None]:
-        """Export metrics on how many workloads are tested, for the duration of the ``with`` block.
+        """While the ``with`` block runs, export metrics that show how many workloads have been tested.
 
         Only the leader reports these metrics.
         """

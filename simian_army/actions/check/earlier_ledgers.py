@@ -89,7 +89,9 @@ def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
 
 
 def refuse_to_forget(context: Context) -> None:
-    """Refuse to inject faults if the ledger is empty and the previous ledger has state that should block faults.
+    """Prevent a switch to a new, empty ledger while the previous one has state that still matters, such as a halt.
+
+    If the previous ledger contains only history, log a warning instead.
 
     Raises:
         ConfigError: the previous ledger has such state.
@@ -103,7 +105,10 @@ def refuse_to_forget(context: Context) -> None:
 
 
 def _is_of(loaded: LoadedConfig, ledger: SqlLedger, file: Path) -> bool:
-    """Return whether a ledger appears to belong to this configuration, not to another fleet in the same directory."""
+    """Return whether ``ledger`` appears to have been written by the fleet that ``loaded`` configures.
+
+    The location alone does not show this, because several fleets can keep their files in one directory.
+    """
     for event in ledger.read({"phase": Phase.CONFIGURED}, newest_first=True):
         return Path(ConfigData.of(event).file).name == loaded.file.name
     return not any(_is_of_another_fleet(loaded, file, path) for path in loaded.file.absolute().parent.glob("*.y*ml"))

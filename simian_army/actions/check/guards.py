@@ -36,7 +36,7 @@ def check_guard_plugins(guards: Sequence[Guard]) -> Iterator[Evidence]:
 
 
 def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]:
-    """Download each calendar that the blackout guard uses, and report whether it is readable and active."""
+    """Fetch each blackout calendar, and report whether it can be read and whether one of its events is in progress."""
     now = clock.now()
     for guard in guards:
         if not isinstance(guard, BlackoutGuard):
@@ -54,14 +54,14 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
                 yield Evidence(holds=True, detail=f"blackout: {feed.describe(now, guard.zone)} is active now")
             elif ahead:
                 yield Evidence(
-                    holds=True, detail=f"blackout: {feed} is readable and has no current event; next: {ahead}"
+                    holds=True, detail=f"blackout: {feed} is readable and not active now; next event: {ahead}"
                 )
             else:
                 detail = f"blackout: {feed} has no events in the next year; is this the right calendar?"
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
             if early:
                 detail = (
-                    f"blackout: {feed}: {early}, and end times are exclusive, so that minute is not covered; "
+                    f"blackout: {feed}: {early}. End times are exclusive, so that minute is not in the blackout; "
                     "should the event end a minute later?"
                 )
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
@@ -70,7 +70,8 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
 def check_probes(guards: Sequence[Guard]) -> Iterator[Evidence]:
     """Run each probe that does not depend on the target, and report its result.
 
-    A probe passes this check if its result is conclusive, even if that result currently blocks faults.
+    This tests whether the probes work, not whether the system is healthy. Only an inconclusive result counts as a
+    problem.
     """
     for guard in guards:
         if isinstance(guard, ProbesGuard):
@@ -79,10 +80,10 @@ def check_probes(guards: Sequence[Guard]) -> Iterator[Evidence]:
 
 
 def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]) -> Iterator[Evidence]:
-    """Report, for each monkey with a ``judge``, whether the judge could compare affected and unaffected members.
+    """Report whether each monkey's ``judge`` would be able to compare affected replicas with unaffected ones.
 
-    Members are the pods of a workload or the instances of an Auto Scaling group. Only the first ``GROUPS`` groups that
-    the monkey targets are checked.
+    Replicas are the pods of a workload or the instances of an Auto Scaling group. ``GROUPS`` limits how many workloads
+    or groups are checked per monkey.
     """
     probes = next((guard for guard in context.guards if isinstance(guard, ProbesGuard)), None)
     if probes is None:
@@ -101,8 +102,8 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
 def _scenes(context: EngineContext, entry: ConfiguredMonkey) -> Iterator[Scene]:
     """Yield sample inputs for the guards, each describing a fault that the monkey could propose.
 
-    One member is sampled from each group, for up to ``GROUPS`` groups. Errors from reading the targets are ignored,
-    because `simian check` reports them when it checks the platform.
+    One pod or instance is sampled from each group, for up to ``GROUPS`` groups. Errors from reading the targets are
+    ignored, because `simian check` reports them when it checks the platform.
     """
     with suppress(SimianError):
         neighbours = Neighbours.of(Candidates(entry.find(), (), Counter()))

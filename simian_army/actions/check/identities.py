@@ -1,4 +1,4 @@
-"""Check that each platform is the one that the configuration names, before a command or an agent injects faults."""
+"""Before any fault is injected, check that we are connected to the configured cluster, AWS account or proxy server."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def check_identities(fleet: Fleet, *, wait: bool = False) -> None:
                 "unreachable",
                 platform=name,
                 why=str(error),
-                next="no faults are injected on this platform until it responds",
+                next="no faults will be injected on this platform until it responds",
             )
     if mistakes:
         raise ConfigError(mistakes)

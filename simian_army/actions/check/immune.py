@@ -70,7 +70,7 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
         return "a failing rollout is only reported: set `immune.rollback` or `immune.hook` to roll it back"
     what = f"passed to {hook}"
     if responder.rollback:
-        what = f"rolled back, or {what if hook else 'reported'} if managed by GitOps"
+        what = f"rolled back, or {what if hook else 'reported'} if a GitOps tool manages the workload"
     untried = " (this check does not call the hook, because that would start a pipeline)" if hook else ""
     return (
         f"a dry run only reports which rollouts would be {what}"
@@ -89,7 +89,7 @@ def _left_out(workloads: RevisionReader) -> Iterator[Evidence]:
 
 
 def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequence[Target]) -> Iterator[Evidence]:
-    """Report which workloads an ``immune.watch`` entry covers, and measure the first workload's steady state."""
+    """Report which workloads an ``immune.watch`` entry applies to, and try out its probes on the first of them."""
     if not own:
         why = (
             "does not apply to any workload: nothing matches, or all matching workloads are opted out, protected or "

@@ -94,7 +94,7 @@ def target_questions(
         key = f"monkeys[{number}]"
         if not found:
             yield _ask(
-                loaded, f"{key}.select", f"{entry.name} finds no target", "check the names and labels in `select`"
+                loaded, f"{key}.select", f"{entry.name} matches no targets", "check the names and labels in `select`"
             )
             continue
         largest = _largest_group(found)
@@ -113,7 +113,10 @@ def target_questions(
 
 
 def _about_share(max_percent: int, pods: int) -> OddSetting:
-    """Return the warning that ``max_percent`` rounds down to zero faults even in the largest group."""
+    """Return a warning that ``max_percent`` is too low to allow any fault.
+
+    ``pods`` is the size of the largest workload. For example, 10% of 5 pods rounds down to zero.
+    """
     count = "1 pod" if pods == 1 else f"{pods} pods"
     hint = f"run {-(-100 // max_percent)} or more pods per workload"
     if pods > 1:
@@ -271,7 +274,10 @@ def _about_schedules(loaded: LoadedConfig) -> Iterator[OddSetting]:
 
 
 def _about_last_minutes(loaded: LoadedConfig) -> Iterator[OddSetting]:
-    """Yield a warning for each time window that ends at a time such as 13:59, which leaves out the last minute."""
+    """Yield a warning for each time window that seems to end a minute early, such as at 13:59 instead of 14:00.
+
+    End times are exclusive, so such a window does not include the minute from 13:59 to 14:00.
+    """
     windows = {f"{key}.daily": window.daily or () for key, window in _windows(loaded).items()}
     for number, monkey in enumerate(loaded.settings.monkeys):
         windows[f"monkeys[{number}].schedule.between"] = (monkey.schedule.between,) if monkey.schedule.between else ()
@@ -286,7 +292,7 @@ def _about_last_minutes(loaded: LoadedConfig) -> Iterator[OddSetting]:
 
 
 def _about_holidays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -> Iterator[OddSetting]:
-    """Yield a warning for each country that has regional holidays but no configured subdivision."""
+    """Yield a warning for each ``holidays`` setting that misses regional holidays because it has no ``subdivision``."""
     budget = loaded.settings.safety.budget
     sections = {f"{key}.holidays": window.holidays for key, window in _windows(loaded).items()}
     for key, section in (sections | {"safety.budget.holidays": budget.holidays}).items():

@@ -1,4 +1,4 @@
-"""Find the budget limits that prevent a monkey from reaching every group that it is configured to target."""
+"""Warn if the fault budget is too small for a monkey that is meant to inject faults into all of its workloads."""
 
 from __future__ import annotations
 
@@ -21,9 +21,11 @@ NAMED = 3
 def limits_on_reach(
     settings: Settings, number: int, eligible: Sequence[Target], context: EngineContext
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield ``(key, problem, suggestion)`` for each budget limit that stops a monkey from covering all of its groups.
+    """Yield a warning for each budget limit that is too low to let a monkey inject faults into all of its workloads.
 
-    Only monkeys with ``each_group`` or ``mode: one-per-group`` are meant to reach every group.
+    Each warning is ``(configuration key, problem, suggestion)``. ``number`` is the monkey's index in the configuration.
+    Only monkeys with ``each_group`` or ``mode: one-per-group`` are checked, since the others are not meant to cover
+    every workload.
     """
     monkey = settings.monkeys[number]
     sizes = Counter(target.group for target in eligible if target.group)
@@ -45,13 +47,18 @@ def limits_on_reach(
         percent = budget.max_percent
         small = sorted(group for group, size in sizes.items() if percent and size * percent < 100)
         if percent and small and eligible[0].kind == "pod":
-            problem = f"{monkey.name} can never target {join_first(small, NAMED)}: {percent}% rounds down to 0 pods"
+            problem = (
+                f"{monkey.name} can never target {join_first(small, NAMED)}: {percent}% of the pods rounds down to 0"
+            )
             advice = f"run {ceil(100 / percent)} or more pods per workload, or opt these workloads out"
             yield f"{key}.max_percent", problem, advice
 
 
 def _demand(monkey: MonkeyEntry, groups: int, context: EngineContext) -> tuple[int, float]:
-    """Return the budget that the monkey needs to reach all of its groups, as (faults per run, faults per day)."""
+    """Return the (faults per run, faults per day) that the monkey needs in order to test all of its workloads.
+
+    ``groups`` is the number of workloads.
+    """
     if monkey.each_group is None:
         return groups, groups
     per_day = groups / monkey.each_group.mean.count

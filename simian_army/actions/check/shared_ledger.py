@@ -61,8 +61,8 @@ def _other_writers(
 ) -> Iterator[Evidence]:
     """Report any other fleet or cluster that wrote some of these ledger events.
 
-    If the other writer's last event precedes our first event, the result is only a warning, because our fleet or
-    cluster may have replaced that writer.
+    Sharing a ledger is normally an error. If the other fleet or cluster stopped writing before ours began, it is only a
+    warning, because ours may be its replacement.
     """
     latest: dict[str, AuditEvent] = {}
     own_first = 0

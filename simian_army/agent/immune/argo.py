@@ -36,7 +36,7 @@ from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.platform import Kubernetes
 
 CONTROLLER_WAIT = 10.0
-"""Seconds to wait for Argo's controller to observe the old pod template."""
+"""How many seconds a rollback waits for the Argo Rollouts controller to notice the restored pod template."""
 
 _POLL, _STANDS = 0.25, 2.0  # seconds
 
@@ -63,7 +63,9 @@ def referenced_deployment(cluster: Kubernetes, rollout: Rollout, found: Json) ->
 
 
 def check_is_newest(rollout: Rollout, found: Json, deployment: Json | None) -> None:
-    """Verify that the Rollout has not been updated again, even by a change that its controller has not observed yet.
+    """Verify that ``rollout`` is still the latest update to the Argo Rollout, whose live object is ``found``.
+
+    The check also fails if there is a change that the Argo controller has not observed yet.
 
     Raises:
         Refused: a later rollout has started, or may have started.
@@ -82,7 +84,7 @@ def prepare_abort(cluster: Kubernetes, rollout: Rollout) -> RollbackAction:
     def abort() -> str:
         unchanged = [_expect("currentPodHash", rollout.new.pod_hash), _expect("stableRS", rollout.old.pod_hash)]
         cluster.patch_status(rollout.workload, [*unchanged, {"op": "add", "path": "/status/abort", "value": True}])
-        return f"aborted, so Argo Rollouts will return to revision {rollout.old.revision}"
+        return f"aborted the rollout, so Argo Rollouts will return to revision {rollout.old.revision}"
 
     return RollbackAction(f"abort the rollout and return to revision {rollout.old.revision}", abort)
 
@@ -156,7 +158,10 @@ def _skip_steps(cluster: Kubernetes, rollout: Rollout, holder: Target, template:
 
 
 def _without_empty(value: object) -> object:
-    """Return JSON without the empty fields that a controller may add or drop when it writes an object."""
+    """Return a copy of a JSON value with all empty fields removed.
+
+    Controllers may add or drop such fields when they write an object, so comparisons should ignore them.
+    """
     if isinstance(value, dict):
         return {key: inner for key, each in value.items() if (inner := _without_empty(each))}
     return [_without_empty(each) for each in value] if isinstance(value, list) else value
@@ -169,7 +174,7 @@ def _expect(field: str, value: str) -> Json:
 def _own_template(replica_set: Json) -> Json:
     """Return a ReplicaSet's pod template without the fields that Argo added.
 
-    With those fields, the template would look like a new release.
+    If a rollback restored those fields too, Argo would treat the template as a new release.
     """
     template = template_of(replica_set, ARGO_HASH)
     head = template["metadata"]

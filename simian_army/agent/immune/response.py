@@ -1,4 +1,7 @@
-"""Choose, record and carry out at most one response to each rollout that broke the steady state."""
+"""Respond to a rollout that made a workload unhealthy, by rolling it back or calling a webhook.
+
+The response is recorded in the ledger first, so that the same rollout is not handled twice.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ from simian_army.results.record import FAULT_PHASES
 from simian_army.safety.opt_in import find_opt_out
 
 LONGEST_REASON = 500
-"""The maximum length of the reason sent to a pipeline."""
+"""The maximum number of characters in the failure reason that is sent to the rollback webhook."""
 
 
 class RollbackPlan(Value):
@@ -60,11 +63,11 @@ class _ActionResult(Value):
 
 
 class Responder(Value):
-    """Rolls back failed rollouts.
+    """Rolls back failed rollouts, either directly or by calling a webhook.
 
-    - ``rollback``: whether workloads may be changed.
-    - ``hook``: the webhook for rollouts that are not rolled back directly.
-    - ``cluster_uid``: the only cluster in which rollbacks are allowed.
+    - ``rollback``: True if the agent may roll back workloads itself.
+    - ``hook``: the webhook to call if ``rollback`` is off, or if a GitOps tool manages the workload.
+    - ``cluster_uid``: the UID of the only cluster in which rollbacks are allowed.
     """
 
     context: EngineContext
@@ -176,7 +179,9 @@ class Responder(Value):
             hand_over = RollbackAction(f"call {self.hook}", partial(self.hook.hand_over, case), restores=False)
             return RollbackPlan((*abort, hand_over), aborts=can_abort)
         if abort:
-            return RollbackPlan(abort, f"an abort does not restore the pod template: revert {change}", aborts=True)
+            return RollbackPlan(
+                abort, f"aborting does not restore the pod template, so you still need to revert {change}", aborts=True
+            )
         _check_no_flagger(cluster, rollout)
         undo = argo.prepare_undo(cluster, rollout, found, deployment) if is_argo else None
         doubt = f"revision {rollout.old.revision} may never have finished rolling out: check that its pods are running"
@@ -230,7 +235,10 @@ class Responder(Value):
 
 
 def _key(rollout: Rollout) -> str:
-    """Return the key of the event that records the response. The ledger accepts each key only once."""
+    """Return the idempotency key for the ledger event that records the rollback of ``rollout``.
+
+    The ledger accepts each key only once, which prevents a second rollback.
+    """
     return f"{_key_of(rollout)}{rollout.new.revision}"
 
 

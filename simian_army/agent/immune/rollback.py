@@ -52,7 +52,9 @@ def has_opted_in(labels: Mapping[str, str] | None) -> bool:
 
 
 def check_is_newest(cluster: Kubernetes, rollout: Rollout, found: Json) -> None:
-    """Verify that a Deployment, StatefulSet or DaemonSet has not been updated again. ``found`` is its current object.
+    """Verify that ``rollout`` is still the latest update to its Deployment, StatefulSet or DaemonSet.
+
+    ``found`` is the workload's live object.
 
     Raises:
         Refused: a later rollout has started, or may have started.
@@ -71,7 +73,7 @@ def check_is_newest(cluster: Kubernetes, rollout: Rollout, found: Json) -> None:
 
 
 def undoes(cluster: Kubernetes, rollout: Rollout, earlier: Rollout) -> bool:
-    """Return True if ``rollout`` restores, or may restore, the revision that ran before the ``earlier`` rollout."""
+    """Return True if ``rollout`` is a rollback of the ``earlier`` rollout, or if that cannot be ruled out."""
     first, now = earlier.old, rollout.new
     if now.images != first.images:
         return False
@@ -127,7 +129,10 @@ def old_revision(rollout: Rollout, kept: Kept) -> Json:
 
 
 def template_of(revision: Json, hash_label: str) -> dict[str, Any]:
-    """Return the pod template of a revision, without the label that its controller added."""
+    """Return the pod template that is stored in a ReplicaSet or ControllerRevision.
+
+    The label ``hash_label``, such as ``pod-template-hash``, is removed because the controller added it.
+    """
     template = dict(value_at(revision.get("data", revision), _TEMPLATE))
     template.pop("$patch", None)  # a ControllerRevision is stored as a patch
     head = dict(template.get("metadata") or {})
@@ -166,7 +171,10 @@ def give_back_fields(cluster: Kubernetes, workload: Target, found: Json) -> str:
 
 
 def _changed_annotations(revision: Json, workload: Json) -> dict[str, str | None]:
-    """Return the annotations to restore on the Deployment so that it matches the revision. None means "remove"."""
+    """Return the patch that resets a Deployment's annotations to those of an earlier ``revision``.
+
+    A value of None means that the annotation must be removed.
+    """
     before, now = (value_at(obj, _ANNOTATIONS) or {} for obj in (revision, workload))
     changed = sorted(key for key in {*before, *now} if before.get(key) != now.get(key))
     return {key: before.get(key) for key in changed if not key.startswith(_OF_NOW)}

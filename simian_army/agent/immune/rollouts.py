@@ -30,7 +30,8 @@ _CANNOT_START = ("CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "Cr
 class Rollout(Value):
     """A change to a workload's pod template, from release ``old`` to release ``new``.
 
-    ``overtook`` is True if the rollout of ``old`` was unfinished when last seen, so the old pods may never have run.
+    ``overtook`` is True if ``old`` was itself still rolling out when we last checked. In that case, its pods may never
+    have run.
     """
 
     workload: Target
@@ -98,8 +99,9 @@ def fails_to_start(cluster: Kubernetes, rollout: Rollout) -> bool:
 def remember(known: Mapping[str, Revision], found: Mapping[str, Revision]) -> dict[str, Revision]:
     """Return the revisions that the next poll should compare against.
 
-    These are the revisions just ``found``. However, if a workload's pod template may have changed while its revision
-    number has not, its ``known`` entry is kept, so that the new template is not mistaken for the old release.
+    Normally these are the results of the current poll, ``found``. However, a workload's pod template can change before
+    its revision number does. Such a workload keeps its entry from the previous poll, ``known``, so that the new
+    template is not attributed to the old revision.
     """
     is_early = {uid for uid, now in found.items() if now.is_ahead and uid in known and known[uid].number == now.number}
     return {uid: known[uid] if uid in is_early else now for uid, now in found.items()}
@@ -119,12 +121,15 @@ class RolloutSteadyState(Value):
 
 
 def steady_state_for(steady_states: Sequence[RolloutSteadyState], workload: Target) -> RolloutSteadyState | None:
-    """Return the first steady state that selects the workload; None if none does."""
+    """Return the first set of steady-state probes that applies to the workload, or None if there is no match."""
     return next((steady_state for steady_state in steady_states if steady_state.selects(workload)), None)
 
 
 def selecting(selector: Selector, protected: tuple[str, ...]) -> Callable[[Target], bool]:
-    """Return the filter for an ``immune.watch`` entry. It excludes opted-out and ``protected`` workloads."""
+    """Return a predicate that tests whether a workload matches the selector of an ``immune.watch`` entry.
+
+    A workload never matches if it has opted out or is in one of the ``protected`` namespaces.
+    """
     matches = matcher_of(selector)
     return lambda workload: (
         matches(workload) and protection(protected, workload.scope).allowed and find_opt_out(workload) is None
@@ -143,7 +148,7 @@ class MonkeyGroups(Struct):
     _read_at: float = field(default=float("-inf"))
 
     def read(self) -> None:
-        """Refresh the groups, unless they were read within the last ``GROUPS_EVERY`` seconds.
+        """Refresh the cached set of workloads that the monkey may target, at most once per ``GROUPS_EVERY`` seconds.
 
         Raises:
             PlatformError: the monkey's targets cannot be listed.

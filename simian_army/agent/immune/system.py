@@ -108,7 +108,9 @@ class ImmuneSystem(Struct):
     # After a fault
 
     def _find_ended_faults(self) -> None:
-        """Find the faults that recently ended without a failure, and monitor their targets for delayed harm.
+        """Start monitoring the targets of recently ended faults, in case a problem appears only later.
+
+        Faults whose outcome is already a failure are skipped.
 
         All faults of the same monkey share one ``Watch``.
         """
@@ -223,7 +225,11 @@ class ImmuneSystem(Struct):
         return bool(self.rollouts and watch.rollout and fails_to_start(self.rollouts.workloads.cluster, watch.rollout))
 
     def _react(self, watch: Watch) -> None:
-        """Revert the active faults in the affected groups, roll back a rollout, and block further faults."""
+        """Limit the damage after the steady-state probes of ``watch`` have failed.
+
+        Revert the active faults on the affected workloads, and block new ones. If the failure followed a rollout, also
+        roll it back if that is allowed.
+        """
         record, holder = watch.record, self.engine.fault_holder
         conclusion = record.conclude()
         groups = {target.group for target in watch.targets.values()} - {""}

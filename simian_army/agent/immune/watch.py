@@ -21,7 +21,10 @@ BAD_IN_A_ROW = 3
 """The steady state counts as broken after this many consecutive probe failures, since isolated ones are normal."""
 
 STALLED_AFTER = 600.0
-"""Wait at least this many seconds for each new pod to become ready. Matches the default ``progressDeadlineSeconds``."""
+"""The minimum number of seconds to wait for another new pod to become ready before a rollout counts as stalled.
+
+This matches the Kubernetes default for ``progressDeadlineSeconds``.
+"""
 
 
 class Watch(Struct):
@@ -32,7 +35,7 @@ class Watch(Struct):
     - ``was_good``: whether the steady state held before the rollout. If None, it is determined from the first samples.
     - ``progress``: the rollout's latest state, which is no longer updated once the rollout completes.
     - ``most_serving``: the highest number of new pods that were ready at the same time.
-    - ``gap_ends``: until this time, a rollout whose strategy causes downtime is allowed to have no ready pods.
+    - ``gap_ends``: the time until which having no ready pods is tolerated, for a strategy such as ``Recreate``.
     """
 
     record: SteadyStateRecord
@@ -47,7 +50,10 @@ class Watch(Struct):
     gap_ends: float = float("-inf")
 
     def follow(self, progress: Progress, now: float, seconds: float) -> None:
-        """Extend the watch while the rollout progresses, so that the watch ends ``seconds`` after the rollout does."""
+        """Record the rollout's latest progress, and extend the monitoring period accordingly.
+
+        ``seconds`` is how long monitoring continues after the rollout completes.
+        """
         if not self.unfinished() and self.progress:
             return
         if self.progress is None or progress.serving > self.most_serving:
@@ -99,8 +105,8 @@ class Watch(Struct):
     def without_harm(self, unfinished: str = "") -> list[AuditEvent]:
         """Return the ledger events to write when monitoring ends without finding any harm.
 
-        They contain the remaining measurements and, for a rollout, the overall result. A fault's result is already in
-        the ledger.
+        The events hold the measurements that have not been written yet. After a rollout, they also include the overall
+        result. After a fault they do not, because its result has already been recorded.
         """
         events = self.record.events(now=True)
         if self.rollout:
@@ -117,13 +123,13 @@ class Watch(Struct):
         return events
 
     def found(self, rule: str, detail: str, key: str, more: EventData) -> AuditEvent:
-        """Return an event that records an action or observation about a rollout."""
+        """Return an informational FOUND event about the watched rollout, for example that it is being rolled back."""
         (workload,) = self.targets.values()
         data = FindingData(rule=rule, severity="info", group=workload.group, detail=detail) | more
         return self.record.event_factory.create(Phase.FOUND, self.record.run, workload, data, key=key)
 
     def judged(self, target: Target, detail: str, more: OutcomeData, stage: str = "later") -> AuditEvent:
-        """Return a JUDGED event that records that the target's steady state broke.
+        """Return a JUDGED event to record that the target failed its steady-state probes.
 
         Once written, the event blocks new faults on the target's workload, unless this is a dry run.
         """

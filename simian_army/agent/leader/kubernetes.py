@@ -28,8 +28,10 @@ class KubernetesLeaseStore(Struct):
     A write succeeds only if the Lease has not changed since it was last read.
 
     Clocks of different machines are never compared: we take over the Lease once it has stayed unchanged for its whole
-    duration on our own monotonic clock. A missing Lease may have been deleted while another agent held it, so we create
-    it without a holder and wait just as long. ``identity`` is ``actor/pid/random``, unique to this process.
+    duration on our own monotonic clock. If the Lease does not exist, it may have been deleted while another agent held
+    it. We therefore create it without a holder, and wait for one full duration before taking it.
+
+    ``identity`` is the holder name that is unique to this process, in the form ``actor/pid/random``.
     """
 
     connect: Callable[[], OwnLease]

@@ -73,12 +73,13 @@ class Term(Struct):
 
 
 class RenewedLease(Struct):
-    """A ``Lease`` on any store, renewed every ``interval`` seconds in a background thread.
+    """A leader lease that is kept in a ``LeaseStore``, and renewed every ``interval`` seconds by a background thread.
 
-    This process must treat the lease as expired before another process can acquire it. Each ``duration`` therefore
-    counts from just before the request was sent, on both the monotonic clock and the wall clock, and the earlier
-    deadline applies. Both clocks are needed because the monotonic clock stops while a machine sleeps, and the wall
-    clock can be reset. An expired term is never renewed.
+    To avoid having two leaders, this process must consider the lease expired before any other process does. It
+    therefore counts ``duration`` from just before it sends each request, and never renews a lease that has expired.
+
+    The lease expires as soon as either the monotonic clock or the wall clock reaches the deadline. Both are needed,
+    because the monotonic clock stops while a machine sleeps, and the wall clock can be reset.
     """
 
     store: LeaseStore
@@ -170,7 +171,7 @@ class RenewedLease(Struct):
         return self.clock.monotonic() + self.duration + 2 * self.interval
 
     def _end_if_sent_now(self) -> tuple[float, datetime]:
-        """Return when the lease would expire if it were requested now, as monotonic and UTC times."""
+        """Return the expiry time of a lease that is acquired or renewed now, as (monotonic seconds, UTC datetime)."""
         return self.clock.monotonic() + self.duration, self.clock.now() + timedelta(seconds=self.duration)
 
     def _left_of(self, term: Term) -> float:

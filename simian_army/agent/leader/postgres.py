@@ -198,7 +198,7 @@ class _TimeLimitedConnection(psycopg.Connection[Any]):
 
 
 def _time_limited(work: Generator[Any, Any, T], clock: Clock, timeout: float) -> Generator[Any, Any, T]:
-    """Drive psycopg's generator until it finishes or the timeout expires.
+    """Add a timeout to a database operation. ``work`` is the generator that psycopg uses to perform the operation.
 
     Raises:
         OSError: the timeout expired.
