@@ -430,7 +430,7 @@ def late_start(period: timedelta) -> timedelta:
 def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
     """Return the earlier faults in ``spent`` that count against the target's group.
 
-    If the target belongs to no group, similar targets stand in for one. The result then covers the target itself, its
+    If the target belongs to no group, similar targets count as its group. The result covers the target itself, its
     peers (``scene.peers``), and all ungrouped targets in the same scope, such as a namespace.
     """
     target = scene.fault.target

@@ -41,10 +41,11 @@ class RecoveryGuard(Value):
         groups = {target.group or target.id for target in harmed}
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
-            reason = f"not applicable: the failed runs awaiting analysis ({len(bad_runs)}) affect only other workloads"
+            reason = f"only other workloads are blocked by failed runs ({len(bad_runs)} not analysed yet)"
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
-        reason = f"{_describe_runs(stopping)}. Check that the workload is healthy before recording why the run failed"
+        next_step = "To allow faults again, you need to check that the workload is healthy and record the cause"
+        reason = f"{_describe_runs(stopping)}. {next_step}"
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 
 

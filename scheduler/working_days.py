@@ -52,7 +52,7 @@ class Rate(Value):
         days = ceil(1 / per_day)
         if days > MAX_DAYS:
             raise ValueError(
-                f"{quoted(value)} is below the minimum rate of one fault every {MAX_DAYS} days; to allow none, use 0"
+                f"{quoted(value)} is below the minimum rate of one fault every {MAX_DAYS} days; use 0 to disable faults"
             )
         return cls(1, days * DAY)
 

@@ -26,8 +26,12 @@ UNMEASURED = (
 def report_proof(rule: Rule, target: Target) -> Finding | None:
     """Report whether a compliant target has actually survived the kind of failure that ``rule`` protects against.
 
-    Return None if this cannot be tested: the rule names no failure in ``survives``, that failure would take down every
-    pod, the target has not opted in to faults, or the data that the rule needs is missing.
+    Return None if any of the following is true:
+
+    - The rule does not name a failure in ``survives``.
+    - The failure would take down all of the target's pods.
+    - The target has not opted in to faults.
+    - The target's fault history, or other data that the rule needs, is missing.
     """
     history = history_of(target.facts)
     is_known = all(target.facts.get(fact) is not None for fact in rule.facts if fact not in HELPFUL)

@@ -182,8 +182,8 @@ def _halts_in(reading: SourceReading, scopes: frozenset[str]) -> list[Halt]:
 def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:
     """Combine the halts from all sources into one ``HaltState``.
 
-    ``unknown`` holds the halts that are assumed because a source is unreadable. One of those is reported only if there
-    is no actual fleet-wide halt.
+    ``unknown`` holds the halts that are assumed because a source is unreadable. One of those is reported only if no
+    actual fleet-wide halt is active.
     """
     fleet = [halt for halt in halts if not halt.scope]
     first = next(iter([*fleet, *unknown]), None)

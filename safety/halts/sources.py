@@ -1,6 +1,6 @@
 """The ``HaltSource`` protocol, which represents a place where a halt can be set, and two implementations.
 
-``LedgerSource`` reads halts from the ledger. ``BrokenSource`` stands in for a source that cannot be used.
+``LedgerSource`` reads halts from the ledger. ``BrokenSource`` is a placeholder for a source that cannot be used.
 """
 
 from __future__ import annotations

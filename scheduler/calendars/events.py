@@ -189,7 +189,7 @@ def _check(calendar: Any, now: datetime) -> None:
         raise ValueError(f"the calendar has {len(events)} events, which exceeds the limit of {MAX_EVENTS}")
     if calendar.walk("VFREEBUSY"):
         raise ValueError(
-            "the calendar has free/busy times (VFREEBUSY), which are not supported: publish its events instead"
+            "free/busy calendars (VFREEBUSY) are not supported: export or share the calendar with event details"
         )
     for event in events:
         _check_event(event)

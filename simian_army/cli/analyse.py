@@ -134,7 +134,7 @@ def _read_file(file: Path, run: str) -> list[dict[str, str]]:
 def _ask(context: Context, run: str) -> list[dict[str, str]]:
     """Ask the user why the run failed, and return up to five causes, each with a remedy and an owner.
 
-    An empty cause ends the list. If the user presses Ctrl-C, the answers so far are saved to a file.
+    An empty cause ends the list. If the user presses Ctrl-C, the input so far is saved to a file.
     """
     for event in context.ledger.query(run=run, phase=Phase.JUDGED):
         data = OutcomeData.of(event)

@@ -207,8 +207,11 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
     _print_unreadable(found.doubts)
     for problem in found.unwritten:
         output.note(problem)
-    if found.left or found.doubts:
-        return FleetResult(f"{len(found.left)} not reverted yet, {len(found.doubts)} not verified", 1)
+    if found.doubts:
+        left = f"{output.count(len(found.left), 'fault')} not reverted yet, and others" if found.left else "some faults"
+        return FleetResult(f"{left} may still be active: see the {output.count(len(found.doubts), 'warning')} above", 1)
+    if found.left:
+        return FleetResult(f"{output.count(len(found.left), 'fault')} not reverted yet", 1)
     return FleetResult("reverted")
 
 

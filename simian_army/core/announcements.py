@@ -130,7 +130,7 @@ def announced_runs(ledger: Ledger, now: datetime) -> Sequence[Announcement]:
 
 
 class AnnouncementGuard(Value):
-    """Deny a fault if its monkey sets `announce` but the affected workloads' owners were not notified.
+    """Deny faults that were not announced to the affected workloads' owners, if the monkey sets `announce`.
 
     ``faults`` are the run's announced faults, and ``hold`` is their maximum duration. ``groups`` identifies the
     workloads that the faults may harm (see ``group_or_id``), and ``names`` are those workloads' display names.

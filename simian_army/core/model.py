@@ -202,7 +202,7 @@ class Fix(PublicValue):
 
     - ``label``: set the label (on AWS, the tag) ``key`` = ``value`` on the object ``place`` (its kind and name), or
       remove it if ``value`` is None. If ``place`` has a kind but no name, the target itself is labelled. If it has
-      neither, the label goes on the target's top-level owner, or on the target if it has no owner.
+      neither, the label is added to the target's top-level owner, or to the target if it has no owner.
     - ``setting``: change the configuration key ``key``, to ``value`` if that is known.
     - ``wait``: try again later. ``until`` is when the wait ends, if known.
     - ``command``: run the command ``value``.
@@ -349,8 +349,9 @@ class Evidence(PublicValue):
     - ``holds``: True if the target is in the expected state. ``detail`` describes what was observed.
     - ``under_way``: True if the platform is still applying the change, so the caller should check again later.
       ``holds`` may already be True, for example while a machine is shutting down.
-    - ``ending``: ``COMPLETED``, ``ABORTED`` or ``BROKEN`` if an active fault has ended or must end, which triggers an
-      immediate revert. A revert sets it to report how the fault had already ended.
+    - ``ending``: ``COMPLETED``, ``ABORTED``, ``BROKEN`` or empty. It has two uses. When an active fault is checked,
+      setting it makes the engine revert the fault immediately. In the result of a revert, it reports how the fault
+      ended if it was already over.
     - ``code``: a machine-readable category for ``detail``, such as ``lost-mark``.
     - ``brief``: ``detail`` without internal information, to show in results; empty if there is nothing to leave out.
     """

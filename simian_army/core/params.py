@@ -17,7 +17,7 @@ MILLISECONDS = "milliseconds"
 """The unit of parameters that also accept a duration, such as ``300ms`` or ``1.5s``."""
 
 _DURATION = r"^([0-9]{1,9}) ?ms$|^([0-9]{1,6}(?:\.[0-9]{1,3})?) ?s$"
-_WORDS = {int: "whole number", float: "number", str: "text", bool: "`true` or `false`"}
+_WORDS = {int: "whole number", float: "number", str: "string", bool: "`true` or `false`"}
 
 
 class Param(PublicValue):
@@ -104,7 +104,7 @@ class Param(PublicValue):
             unit = f" of {self.unit}" if self.unit else ""
             between = ", " if self.most is None or self.above is not None else " from "
             return f"a {_WORDS[self.type]}{unit}{between}{limits}"
-        article = "a " if self.values.startswith("list") else ""
+        article = "a " if self.values.startswith(("list", "string")) else ""
         values = self.values or f"a {' or '.join(_WORDS.get(kind, 'value') for kind in get_args(self.type))}"
         return f"{article}{values}" + ("" if self.example is None else f", such as {show(self.example)}")
 

@@ -58,7 +58,7 @@ class PodState(Value):
 
 
 class PodChange(StrEnum):
-    """What can happen to a pod during a fault, such as an eviction or a crash. The values are stored in the ledger."""
+    """A change to a pod during a fault, such as an eviction or a crash. The values are stored in the ledger."""
 
     EVICTED = "evicted"  # the fault evicted or deleted the pod
     TERMINATED = "terminated"

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, TypeAlias
 from simian_army.core.errors import UsageError
 from simian_army.core.model import Json, Selector, Target
 from simian_army.core.printed_commands import simian
-from simian_army.core.text import join_first, plural, quoted
+from simian_army.core.text import counted, join_first, plural, quoted
 from simian_army.core.values import Value, replace
 
 Places: TypeAlias = Mapping[str, tuple[str, ...]]
@@ -304,7 +304,7 @@ def _suggest(name: str, found: Sequence[Target], scopes: set[str], finder: str) 
     if not found:
         return f"{finder} found no targets; run `{simian('plan')}` to see what each monkey selects"
     kinds = ", ".join(sorted({plural(target.kind) for target in found}))
-    return f"{finder} found {len(found)} targets ({kinds}), but none has a similar name"
+    return f"{finder} found {counted(len(found), 'target')} ({kinds}), but no similar name"
 
 
 WORKLOADS = "workloads"

@@ -421,7 +421,9 @@ class ResultWriter(Value):
         passed = None if recovered is None else float(recovered)
         if passed is None and pending.inconclusive:  # there was nothing to recover from
             return self.note(pending, INCONCLUSIVE, pending.inconclusive)
-        if passed is None or passed > pending.limit:
+        if passed is None:
+            return self.late(pending, detail)
+        if passed > pending.limit:
             return self.late(pending, f"{detail}, observed after {passed} s")
         if pending.inconclusive:
             return self.note(pending, INCONCLUSIVE, pending.inconclusive, passed)

@@ -117,8 +117,10 @@ class ResilienceRuns(Struct):
             run.history = tested.get(held.fault.target.group, run.history)
             run_tests(held.fault, held.mark, run)
         except Exception as error:  # whatever fails, the pod must be deleted
-            logging.getLogger(__name__).exception("the resilience tests for %s failed unexpectedly", held.fault.target)
-            reason = Reason(Code.NOT_AS_PLANNED, f"the tests failed unexpectedly: {type(error).__name__}: {error}")
+            logging.getLogger(__name__).exception(
+                "the resilience test runner crashed while testing %s", held.fault.target
+            )
+            reason = Reason(Code.NOT_AS_PLANNED, f"the test runner crashed: {type(error).__name__}: {error}")
         if run.is_ending():  # the revert does not wait for this thread, which may have been creating the next pod
             with suppress(SimianError):
                 self.context.kinds[held.fault.kind].revert(held.fault, held.mark)

@@ -187,7 +187,7 @@ def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -
     """Raise an error if another process is running this game day, or finished it while this process was starting."""
     is_led = bool(day.result) or locks.is_kept(day)
     if is_led and not day.result and _begins_anew(day, options):
-        there = f"{day.leader} is still running this file as game day {day.id}"
+        there = f"{day.leader} is still running game day {day.id}, which was started from the same file"
         raise UsageError(
             f"{there}: stop it with `{simian('day stop {}', day.id)}`, or omit --restart and --from to watch it"
         )

@@ -139,7 +139,7 @@ class RunComparison(Struct):
             return Answer(
                 JUDGE,
                 Sample(round(now, 1), self.score, self.fine),
-                limit="affected members are no worse than the others",
+                limit="affected targets are not worse than the control group",
                 unit="score",
                 detail=f"{JUDGE}: {self.detail}",
                 grace=grace,

@@ -92,11 +92,14 @@ def _open(uri: str, timeout: float = 0) -> sqlite3.Connection:
 
 
 def _read_only_uri(file: Path) -> str:
-    """Return the URI that opens a database read-only.
+    """Return the URI for reading a database. It may allow writes, so the caller must set ``PRAGMA query_only``.
 
-    Even in read-only mode, SQLite creates two side files (``-wal`` and ``-shm``), and only a writable connection
-    removes them on close. Where SQLite cannot create them, such as on a read-only volume, the URI must set
-    ``immutable=1``, which promises that there are no writers. That is safe as long as the side files do not exist.
+    SQLite needs two side files (``-wal`` and ``-shm``) even to read, so the URI uses:
+
+    - ``mode=ro`` if the ``-wal`` file already exists.
+    - ``mode=rw`` if SQLite has to create the side files, because only a writable connection removes them on close.
+    - ``immutable=1`` if SQLite cannot create them, such as on a read-only volume. This promises that there are no
+      writers, which is true as long as the side files do not exist.
     """
     uri = file.absolute().as_uri()
     if file.with_name(f"{file.name}-wal").exists():

@@ -152,7 +152,7 @@ def _undone(faults: Sequence[InjectedFault]) -> str:
     left = sum(fault.end not in (Phase.REVERTED, Phase.CLOSED) for fault in held)
     if not held:
         return "nothing to revert"
-    return f"no: {left} of {len(held)} not reverted" if left else "yes"
+    return f"no ({left} of {len(held)} may still be active)" if left else "yes"
 
 
 def _steps(report: Report) -> Figure:

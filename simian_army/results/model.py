@@ -37,8 +37,8 @@ class Result(Value):
 
     - ``exit_code``: the exit code of the command that produced the result.
     - ``state``: a more detailed status, such as ``stuck``. Game days store it and include it in their JSON output.
-    - ``later``: sentences about what happened after the result was known. They do not change the result.
-    - ``pods``: sentences with further observations of the pods. They do not change the result either.
+    - ``later``: notes on what happened after the result was known. They do not change the result.
+    - ``pods``: notes on pod readiness, restarts and terminations. They do not change the result either.
     """
 
     word: Word

@@ -386,10 +386,10 @@ def is_early(why: Reason, seconds_left: float) -> bool:
 
 
 def doubt(why: Reason, seconds_left: float) -> Reason:
-    """Check whether the way in which a fault ended rules out a pass, even if its workloads recovered.
+    """Return the reason why a run cannot pass, given how its fault ended, or ``NO_REASON`` if it can still pass.
 
-    ``why`` is the reason that the fault ended. For example, a fault that was stopped early cannot pass. Return the
-    explanation, or an empty reason if the fault can pass.
+    Even if its workloads recover, a run cannot pass if the fault caused harm, did not go as planned, was reverted by
+    the watchdog or ended early. ``why`` is the fault's end reason, and ``seconds_left`` is its remaining duration.
     """
     if why.code in (*HARM, Code.NOT_AS_PLANNED, Code.BY_WATCHDOG):
         return why

@@ -323,7 +323,7 @@ class RunMeasurements(Struct):
 
 
 def _ask_nothing(_targets: Sequence[Target]) -> Sequence[Answer]:
-    """Return no results. This stands in for the probe function of a monkey without steady-state probes."""
+    """Return no results. This is the probe function for a monkey without steady-state probes."""
     return ()
 
 

@@ -32,7 +32,7 @@ Reading starts with ``SPAN`` rows. If they are not enough to determine the stage
 
 
 class RunOutcome(NamedTuple):
-    """Whether a run passed, for deciding if its monkey may select more targets.
+    """The outcome of a run, used to decide whether its monkey may select more targets.
 
     - ``clean``: true if every fault was reverted and every workload recovered in time.
     - ``seq``: the number of the ledger row at which the outcome became known.

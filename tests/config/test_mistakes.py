@@ -90,7 +90,7 @@ MISTAKES = {
     ],
     "safety.budget": [
         ("{per_day: 1/0}", ".per_day: '1/0' is not a valid rate: use a whole number, or a fraction"),
-        ("{per_day: 1/400}", ".per_day: '1/400' is below the minimum rate of one fault every 366 days; to allow none, use 0"),
+        ("{per_day: 1/400}", ".per_day: '1/400' is below the minimum rate of one fault every 366 days; use 0 to disable faults"),
         ("{per_hour: 1/3}", ".per_hour: '1/3' is invalid: must be a non-negative integer; only `per_day` accepts fractions"),
         ("{max_percent: 0.34}", ".max_percent: 0.34 looks like a fraction: did you mean 34"),
         ("{cooldown: two days}", ".cooldown: 'two days' is not a valid cooldown: use a value such as 30m, 4h, 1d"),
@@ -157,7 +157,7 @@ MISTAKES = {
     "notices": [
         ("[{use: apprise}]", "[0].with.urls: apprise requires the parameter urls"),
         ("[{use: apprise, with: {urls: {a: hunter2}}}]", "[0]: urls: expected a list, for example"),
-        ("[{use: apprise, with: {urls: [hunter2]}}]", "[0]: urls[0] is not a valid URL (its value is hidden)"),
+        ("[{use: apprise, with: {urls: [hunter2]}}]", "[0]: urls[0] is not a valid URL (redacted here)"),
         ("[{use: apprise, on: [stuk], with: {urls: ['json://h']}}]", "[0].on[0]: must be 'requested'"),
     ],
     "monkeys[0]": [("{name: a, use: chaso, on: kubernetes, schedule: {every: 2h}}", ": unknown monkey 'chaso'; did you mean chaos?")],
@@ -165,7 +165,7 @@ MISTAKES = {
     "monkeys[0].hold": [("13h", ": must be at most 12 h")],
     "monkeys[0].schedule": [
         ("2h", ": must be a mapping of keys to values (When the monkey runs); use a setting such as schedule: {every: 2h}"),
-        ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: the `every` intervals start at midnight"),
+        ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: no run falls within the `between` window"),
         ('{cron: "0 9 30 feb *"}', ": the schedule would never run: the `cron` expression specifies a nonexistent date"),
         ('{cron: "0 8 * * 1-5"}', ".cron: cron implementations number weekdays differently; use names, such as mon-fri"),
         ('{cron: "0 0 1 * mon"}', ".cron: sets both a day of the month and a weekday, which is ambiguous"),
@@ -206,7 +206,7 @@ MISTAKES = {
                 ("zone-outage", "max_percent: 34%", ".max_percent", "max_percent is '34%'; use"),
                 ("cpu-hog", "millicores: 1", ".millicores", "millicores is 1; use"),
                 ("memory-hog", "megabytes: 1Gi", ".megabytes", "megabytes is '1Gi'; use"),
-                ("container-kill", "container: 1", ".container", "container is 1; use text"),
+                ("container-kill", "container: 1", ".container", "container is 1; use a string"),
                 ("pod-failure", "image: ''", "", "image '' must not be empty"),
                 ("exec", "argv: sync", ".argv", "argv is 'sync'; use a list"),
                 ("network-partition", "direction: in", ".direction", "direction is 'in'; use"),

@@ -44,7 +44,7 @@ QUESTIONS = [
     "15 monkeys[0].schedule.between: 09:00-05:00 spans midnight; did you mean 09:00-17:00?",
     "6 safety.protected: kube-system is not protected",
     "7 safety.budget.max_percent: 5% of the largest workload",
-    "16 monkeys[1].select: typo finds no target",
+    "16 monkeys[1].select: typo matches no targets",
     "17 monkeys[2].with: the monkey's mode selects 0 of",
     "3 platforms.kubernetes.namespaces: when granted in all namespaces, the permissions for scale-down are equivalent to cluster-admin",
     "6 safety.protected: namespace payments does not exist",

@@ -132,7 +132,7 @@ def test_a_wait_for_a_person_has_no_known_end_and_the_axis_no_times_behind_it(le
     assert [shape[:2] for shape in drawn(shown, 2)][:2] == [("waited", 60), ("open-end", 100)]
     assert [tick.label for tick in time_line_of(shown).ticks] == ["12:00:00", "12:00:30", "12:01:00", "12:01:30"]
     assert "waiting for confirmation (duration unknown)" in str(time_line_of(shown).rows[1].chart.get("aria-label"))
-    assert "If it is still waiting at 13:01:00, the game day will end. 0:40 waited so far" in ledger.page().text
+    assert "The game day will end if it is still waiting at 13:01:00. 0:40 waited so far" in ledger.page().text
 
 
 def test_a_day_that_has_ended_has_no_now_and_no_plan(ledger: Day) -> None:

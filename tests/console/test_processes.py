@@ -35,7 +35,11 @@ def running(shop: Shop, log: Path, *words: str, **env: str) -> Iterator[Visitor]
         subprocess.Popen(command, cwd=shop.folder, stdout=out, stderr=out, env={**os.environ, **env}) as process,
     ):
         try:
-            found = until("its address", lambda: re.search(r"is at (http://127.0.0.1:\d+)/", log.read_text()), BUSY)
+            found = until(
+                "its address",
+                lambda: re.search(r"console (?:is|for \S+) at (http://127.0.0.1:\d+)/", log.read_text()),
+                BUSY,
+            )
             yield Visitor(found[1])
             process.terminate()
             assert process.wait(BUSY) == 0
@@ -64,7 +68,8 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
     with running(shop, log, "console", "--port", "0", BROWSER=str(browser)) as visitor:
         assert visitor.post("/resume", reason="why not").status == 403
         shop.configure(CORDON_NODES, more="console: {start: true}")
-        until("it to begin anew", lambda: f"{visitor.url}/ and lets you view, stop and start" in log.read_text(), BUSY)
+        restarted = f"{visitor.url}/ (you can view, stop and start"
+        until("it to begin anew", lambda: restarted in " ".join(log.read_text().split()), BUSY)
         assert "The fleet was not halted" in visitor.post("/resume", reason="why not").text
         assert opened.read_text() == f"{visitor.url}/\n"
 
@@ -73,7 +78,7 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
 def test_an_agent_that_stands_by_serves_too_and_open_pages_keep_none_from_ending(shop: Shop) -> None:
     shop.configure(CORDON_NODES, more=FREE_PORTS)
     with running(shop, shop.folder / "first.log", "run") as leader:
-        until("it to lead", lambda: "injects real faults" in leader.get().text, BUSY)
+        until("it to lead", lambda: "in live mode" in leader.get().text, BUSY)
         with running(shop, shop.folder / "second.log", "run") as standby:
             streams = [watch(leader), watch(standby)]
             with subprocess.Popen([sys.executable, "-m", "simian_army", "once", "nodes"], cwd=shop.folder) as once:

@@ -171,7 +171,7 @@ def test_the_ledger_answers_while_the_cluster_does_not(shop: Shop, visitor: Visi
         revert_all(app)
     with shop.refusing("GET"):
         answer = ask(visitor, "shop/web")
-        assert ask(visitor, "shop/cart").startswith("? Unknown. Found no fault on shop/cart")
+        assert ask(visitor, "shop/cart").startswith("? Unknown. No fault was found on shop/cart")
     assert answer.startswith("✗ Yes.")
     assert "Can it be targeted now? Unknown:" in answer
 

@@ -61,5 +61,5 @@ def test_an_annotation_has_one_date_or_several() -> None:
 
 @pytest.mark.parametrize("value", ["", ",", "today", "2026-02-30", "20261222", "2026-W52-2", "2026-12-22 2026-12-24"])
 def test_what_is_no_date_is_an_error(value: str) -> None:
-    with pytest.raises(ValueError, match="is not a date such as 2026-12-24"):
+    with pytest.raises(ValueError, match=r"is not a valid date \(expected YYYY-MM-DD\)"):
         spared_days(value)

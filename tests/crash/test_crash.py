@@ -68,7 +68,7 @@ def expect_nothing_left(fleet: Fleet, app: App, point: Point) -> None:
     assert records(app) == []
     assert [target for platform in app.platforms.values() for target, _ in platform.marked()] == []
     before, monkey = fleet.site.writes(), app.entries[MONKEY]
-    assert "has already started its run" in app.engine.fire(monkey, FIRE_TIME).error
+    assert "has already started the run" in app.engine.fire(monkey, FIRE_TIME).error
     if point.begun:
         later = str(app.engine.fire(monkey, FIRE_TIME + timedelta(hours=2)).summary())
         assert "1 of 1 allowed faults started in the last 24 h (per_day)" in later

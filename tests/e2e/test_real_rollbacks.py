@@ -278,7 +278,7 @@ def test_a_canary_is_aborted_and_under_gitops_handed_over_too(
             release_with_argo(cluster, "canary", BAD, notes | {"simian-army/commit": "bbbbbbb"})
             break_page(system, page)
             (detail,) = outcomes(app)
-            assert "; aborted, so Argo Rollouts will return to revision 1; the hook at " in detail
+            assert "; aborted the rollout, so Argo Rollouts will return to revision 1; the hook at " in detail
             wait_for(cluster, "canary", "Degraded", GOOD)
             page.status = 200
             system.run_once()

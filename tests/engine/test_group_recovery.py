@@ -283,6 +283,12 @@ def test_after_a_restart_every_other_end_has_its_outcome(phase: Phase, data: Any
     assert detail in groups.detail()
 
 
+def test_unmeasured_recovery_reports_no_time() -> None:
+    groups = restart(left_by_earlier_process(Phase.CLOSED, 1, recovered=None))
+    assert [outcome for _, outcome, _ in groups.outcomes()] == ["bad"]
+    assert "None" not in groups.detail()
+
+
 def test_after_a_restart_a_record_that_cannot_be_read_is_bad_and_keeps_no_other_back() -> None:
     begun, ended = left_by_earlier_process(Phase.REVERTED, 1)
     torn = (replace(begun, run="torn", data={"recovery_limit": LIMIT_SECONDS}), replace(ended, run="torn"))

@@ -60,7 +60,7 @@ def test_an_operator_that_owns_the_target_may_restore_the_field_too() -> None:
     kind, fault, _ = port.prepare("scale-down")
     levels = [Level(name, "web", {}) for name in ("Kafka", "Namespace")]
     (found,) = kind.warnings(replace(fault, target=replace(fault.target, levels=levels)))
-    assert found.startswith("Kafka web owns this deployment: the owner's controller may restore spec.replicas")
+    assert found.startswith("Kafka web owns this deployment, so its controller may restore spec.replicas")
     assert not list(kind.warnings(replace(fault, target=replace(fault.target, levels=levels[1:]))))
 
 

@@ -132,8 +132,8 @@ NOT_RESTARTED = r"app might not restart after the fault \(restartPolicy: OnFailu
 @pytest.mark.parametrize(
     ("spec", "reason"),
     [
-        ({"shareProcessNamespace": True}, "process namespace is shared"),
-        ({"hostPID": True}, "process namespace is shared"),
+        ({"shareProcessNamespace": True}, "shares a process namespace"),
+        ({"hostPID": True}, "shares a process namespace"),
         ({"restartPolicy": "OnFailure"}, NOT_RESTARTED),
         ({"containers": [{"name": "app", "restartPolicy": "OnFailure"}]}, NOT_RESTARTED),
         ({"restartPolicy": "Never", "containers": [{"name": "app", "restartPolicy": "Always"}]}, ""),
@@ -171,7 +171,7 @@ def test_exec_does_not_know_what_a_failed_command_did_and_nothing_undoes_it() ->
     ("params", "reason"),
     [
         ({}, "the parameter argv is missing"),
-        ({"argv": "rm -rf /"}, "use a list of texts, such as"),
+        ({"argv": "rm -rf /"}, "use a list of strings, such as"),
         ({"argv": ["a", 1]}, "use a list"),
         ({"argv": ["a"], "seconds": 31}, "from 1 to 30"),
     ],

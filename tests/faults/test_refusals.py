@@ -83,7 +83,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (configmap(), {"key": "a", "change": "break"}, "use set, remove, empty or dns"),
         (configmap(), {"key": "a", "change": "set"}, "`value` is required with `change: set`"),
         (configmap(), {"key": "a", "value": "1"}, "already has the requested value"),
-        (configmap(), {"key": "a", "value": 2}, "value is 2; use text"),
+        (configmap(), {"key": "a", "value": 2}, "value is 2; use a string"),
         (configmap(), {"key": "a", "change": "dns"}, "`change: dns` found no URL"),
         (configmap(data={}, binaryData={"a": "AAEC"}), {"key": "a", "change": "dns"}, "use set, remove or empty"),
         (configmap(immutable=True), KEY, "is immutable"),
@@ -182,7 +182,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "scale-down": [
         (workload(), {"to": "100%"}, "nothing to scale down"),
         (workload(), {"to": -1}, "is not a valid amount"),
-        (workload(), {"to": True}, "to is True; use a whole number or text"),
+        (workload(), {"to": True}, "to is True; use a whole number or string"),
         (workload("deployment", autoscaler(3)), {"to": 2}, "HPA hpa would immediately scale back up from 2 to 3"),
         (workload("deployment", KEDA), {}, r"KEDA \(HPA hpa\) would scale up from 0 automatically; pause KEDA first"),
         (workload("statefulset", **DELETES_CLAIMS), {}, "would delete PVCs and their data"),
@@ -214,8 +214,8 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "memory-hog": [(pod(nodeName="n1"), {"megabytes": True}, "megabytes is True")],
     "network-partition": [
         (pod(), {"direction": "in"}, "direction is 'in'; use ingress, egress or both"),
-        (pod(), {"peers": {"app": "a b"}}, "use pod labels"),
-        (pod(), {"cidrs": "10.0.0.0/8"}, "use a list of texts, such as \\[10.1.0.0/16\\]"),
+        (pod(), {"peers": {"app": "a b"}}, "must be valid pod labels"),
+        (pod(), {"cidrs": "10.0.0.0/8"}, "use a list of strings, such as \\[10.1.0.0/16\\]"),
         (pod(), {"cidrs": ["10.0.0.1/8"]}, "has host bits set"),
         (pod(), {"cidrs": ["0.0.0.0/0"]}, "omit `cidrs` to block all traffic"),
         (pod(), {"cidrs": ["10.0.0.0/8"], "peers": {"app": "x"}}, "set `peers` or `cidrs`, not both"),

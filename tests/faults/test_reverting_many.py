@@ -101,7 +101,7 @@ def test_ten_stopped_instances_are_started_together_and_never_read_in_full() -> 
     [
         (Forbidden("may not patch"), "may not patch", False),
         (None, "not reverted yet", True),
-        ({"metadata": {}}, "still has the fault mark", False),  # the server said yes and did nothing
+        ({"metadata": {}}, "still has the fault's label or annotation", False),  # the server said yes and did nothing
     ],
 )
 def test_a_patch_that_changed_nothing_is_no_revert(

@@ -37,7 +37,10 @@ def test_faults_are_removed_wherever_somebody_moved_them_to() -> None:
         http_route("menu", fault={"delay": {}}),
     ]
     assert reverted.holds
-    assert "removed from /spec/http/0/fault; 1 set by another user or controller" in reverted.detail
+    assert (
+        "removed from /spec/http/0/fault; faults set by another user or controller were left in place (1)"
+        in reverted.detail
+    )
 
 
 @pytest.mark.parametrize(

@@ -74,7 +74,7 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
         ),
         ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "in 20 of 60 samples, affected members report a nonzero"),
         ([-1] * 60, [1] * 60, UNCLEAR, "negative in 60 of 60 samples; a percentage of a negative value is meaningless"),
-        ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: 5 of the 7 required"),
+        ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: found 5, but need 7"),
         (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, "required, because correlated samples"),
     ],
     ids=["of zero", "often of zero", "negative", "few", "alike"],
@@ -142,7 +142,7 @@ def test_a_query_for_a_counter_is_refused_before_anything_is_read(tmp_path: Path
     query = 'errors=sum(errors_total{version="$members"})'
     with serving(close) as server:
         done = run_simian("judge", "v2", "v1", "--prometheus", server.url, "--query", query, cwd=tmp_path)
-    assert (done.returncode, "compare rate(errors_total{...}[1m])" in " ".join(done.stderr.split())) == (USAGE, True)
+    assert (done.returncode, "use rate(errors_total{...}[1m])" in " ".join(done.stderr.split())) == (USAGE, True)
     assert not server.requests
 
 
@@ -167,7 +167,7 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
         ("time,latency\n1,2", "--allow latncy=5%", "there is no metric 'latncy'; did you mean latency?"),
         ("time,latency\n1,2", "--allow little", "'little' is not a valid threshold: use 10% for an increase"),
         ("time,latency\n1,2", "--fatal 0.5", "'0.5' is not a valid factor"),
-        ("time,latency\n1,2", "--missing nothing", "'nothing' is not a number: for example, use 0"),
+        ("time,latency\n1,2", "--missing nothing", "'nothing' is not a number: use a value such as 0"),
         ("time,latency\n1,2", "--query {$members} --prometheus http://127.0.0.1 --header token", "NAME: VALUE"),
         ("time,latency\n1,2", "--query up", "the query up does not distinguish new.csv from old.csv"),
         ("time,latency\n1,2", "--query up{a='$members'}", "--query needs a server: use --prometheus"),
@@ -274,7 +274,7 @@ def test_prometheus_tells_which_metric_is_a_counter_where_a_few_values_do_not(
     with serving(respond) as server:
         words = ("--query", f'load=sum({query}{{version="$members"}})', "--last", "6m", "--prometheus", server.url)
         done = run_simian("judge", "v2", "v1", *words, cwd=tmp_path, COLUMNS="300")
-    assert (done.returncode, f"compare rate({query}{{...}}[1m])" in done.stderr) == (code, code == USAGE), done
+    assert (done.returncode, f"use rate({query}{{...}}[1m])" in done.stderr) == (code, code == USAGE), done
 
 
 def by_label(label: str, latencies: dict[str, float]) -> Callable[[Request], Reply]:

@@ -83,7 +83,7 @@ def test_an_exemption_on_the_pod_template_does_not_count_and_its_author_is_told(
     assert second == (
         "exemption",
         "fix",
-        f"{RULE} has no effect on the pod template; set it on the deployment itself, under metadata.annotations",
+        f"{RULE} is ignored in the pod template; set it on the deployment itself, under metadata.annotations",
     )
     assert [state for _, state, _ in findings({RULE: TEXT}, on_pods)] == ["exempt"], "Kustomize writes it on both"
 

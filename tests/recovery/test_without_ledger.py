@@ -60,4 +60,4 @@ def test_what_is_not_valid_or_cannot_be_listed_is_a_doubt_and_keeps_no_other_bac
     reverted, _, doubts = revert(world)
     assert reverted == ["a"]
     assert len(doubts) == 4
-    assert "cannot scan broken for fault marks: no answer" in doubts
+    assert "cannot scan broken for leftover faults: no answer" in doubts

@@ -88,7 +88,7 @@ def test_all_full_limits_are_named() -> None:
     assert names == ["(concurrent)", "(per_day)", "(per_group)", "(max_percent)", "(cooldown)"]
     assert verdict.fix and verdict.fix.text.split("; ") == [
         "wait, or raise per_day",
-        f"scale {WEB} to at least 100 pods, or exclude the group from faults",
+        f"scale {WEB} to at least 100 pods, or exclude it from faults",
         "wait until Wed 2026-03-04 14:00 CET",
         "wait until an active fault ends",
     ]
@@ -162,14 +162,14 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
         return check(Limits(max_percent=percent), *recent, **more)
 
     verdict = drain(4, 5)
-    assert denied(verdict) == f"this fault stops 4 of 5 pods of {WEB}, and the limit of 34% allows only 1 (max_percent)"
+    assert denied(verdict) == f"this fault stops 4 of 5 pods in {WEB}, and the limit of 34% allows only 1 (max_percent)"
     assert verdict.fix and verdict.fix.text == (
         f"spread the pods of {WEB} over more nodes or zones: only 1 may be stopped at a time"
     )
     assert allowed(drain(3, 10)).endswith("; the fault stops at most 34% of each affected group (max_percent)")
     verdict = drain(3, 10, 34, open_fault("uid-web-9", WEB))
     assert denied(verdict) == (
-        f"this fault stops 3 of 10 pods of {WEB}, 1 other fault is active there, and the limit of 34% allows only 3 (max_percent)"
+        f"this fault stops 3 of 10 pods in {WEB}, 1 other fault is active there, and the limit of 34% allows only 3 (max_percent)"
     )
     assert verdict.fix and verdict.fix.change == "wait"
     assert allowed(drain(3, 10, 34, open_fault("uid-web-1", WEB))), "the same pod, not another one"
@@ -189,7 +189,7 @@ def test_a_denial_names_five_of_the_groups_that_lose_too_many() -> None:
     pods = [pod(f"{group}-{number}", group=group) for group in groups for number in range(2)]
     health = {group: Health(True, 3, 3, "") for group in groups}
     reason = denied(check(Limits(max_percent=34), target=node(), blast_radius=pods, group_health=health))
-    assert reason.count("this fault stops 2 of 3 pods of shop/Deployment/w") == 5
+    assert reason.count("this fault stops 2 of 3 pods in shop/Deployment/w") == 5
     assert reason.endswith("; and 2 more (max_percent)")
 
 

@@ -98,7 +98,8 @@ def test_a_target_must_have_a_minimum_age() -> None:
     assert allowed(guard(scene(now=NOW + HOUR))) == "the target is 2 h old, and safety.min_age is 2 h"
     assert denied(guard(scene(now=NOW - 2 * HOUR))) == "the target is 0 s old, and safety.min_age is 2 h"
     assert (
-        denied(guard(scene(replace(pod(), created=None)))) == "the target's age is unknown, and safety.min_age is 2 h"
+        denied(guard(scene(replace(pod(), created=None))))
+        == "the target's age is unknown, so safety.min_age (2 h) cannot be checked"
     )
     assert allowed(guard(scene(proxy()))) == "not applicable: a proxy has no creation time"
     assert allowed(MinAgeGuard()(scene(replace(pod(), created=None)))) == "not applicable: safety.min_age is 0 s"
@@ -135,7 +136,7 @@ def test_no_part_of_simian_army_is_harmed() -> None:
         ({"note": ""}, {"annotations": "!note"}, "the target's annotations do not match !note (select.annotations): note is ''"),
         ({}, {"namespace_labels": "team=other,tier"}, "the labels of namespace shop do not match team=other,tier (select.namespace_labels): team is 'shop', tier is missing"),
         ({}, {"owners": ("*", "!deploy*")}, "the target's top-level owner is Deployment, but select.owners is *, !deploy*"),
-        ({}, {"min_age": 2 * HOUR}, "is 1 h old, and select.min_age is 2 h"),
+        ({}, {"min_age": 2 * HOUR}, "is 1 h old, but select.min_age is 2 h"),
     ],
     ids=["annotation", "unwanted annotation", "namespace", "owner", "age"],
 )  # fmt: skip
@@ -335,8 +336,11 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert verdict.fix and verdict.fix.value == "simian revert run-uid-x --force --reason TEXT"
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
-    assert "no stuck fault has the same kind or target group" in allowed(guard(scene(recent=[stuck(cart)])))
-    assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "all earlier faults were reverted"
+    assert "the stuck faults are of other kinds and on other workloads" in allowed(guard(scene(recent=[stuck(cart)])))
+    assert (
+        allowed(guard(scene(recent=[replace(stuck(), open=False)])))
+        == "no earlier fault is stuck after a failed revert"
+    )
     nodes = (node("n1"), node("n2"))
     assert denied(guard(scene(nodes[0], "node-taint", recent=[stuck("", target="uid-n2")], peers=nodes)))
 
@@ -362,12 +366,12 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     verdict = guard(scene(recent=[failed_run()]))
     assert denied(verdict) == (
         "faults in shop/Deployment/web have been blocked since 2026-01-23 12:00:00 UTC, because run run-uid-x "
-        "(pod-evict on pod uid-x) failed, and the cause has not been recorded: 1 of 4 pods are ready. Check that "
-        "the workload is healthy before recording why the run failed"
+        "(pod-evict on pod uid-x) failed, and the cause has not been recorded: 1 of 4 pods are ready. "
+        "To allow faults again, you need to check that the workload is healthy and record the cause"
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "only other workloads have failed runs awaiting analysis (1 total)" in allowed(
+    assert "only other workloads are blocked by failed runs (1 not analysed yet)" in allowed(
         guard(scene(recent=[failed_run(cart)]))
     )
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"

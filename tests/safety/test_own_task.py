@@ -70,6 +70,6 @@ def test_without_metadata_tasks_are_allowed_only_outside_ecs(tmp_path: Path) -> 
 
 def test_the_other_tasks_of_an_agent_s_service_are_spared() -> None:
     beside = scene(task(OTHER), peers=(task(OTHER), task(OWN)))
-    assert denied(guard(SIMIAN_TASK=OWN)(beside)) == "1/r/Service/ops/simian is the agent's own service"
+    assert denied(guard(SIMIAN_TASK=OWN)(beside)) == "1/r/Service/ops/simian is the agent's own ECS service"
     tagged = task(OTHER, Level("Service", "simian", {"app.kubernetes.io/name": "simian-army"}))
     assert "its service has the tag" in denied(guard()(scene(tagged)))

@@ -41,10 +41,14 @@ def open_fault(name: str, kind: str = "pod-evict", phase: Phase = Phase.OBSERVED
     ("state", "recent", "reason"),
     [
         (health(2, 2), ["web-2"], "are ready, earlier faults are about to stop 1 of them, and 1 must stay"),
-        (health(1, 1), [], "and the group has no other pod (spare_lone)"),
-        (health(4, 5), [], "and 1 is missing for reasons other than an injected fault (whole)"),
-        (health(3, 5), [], "and 2 are missing for reasons other than an injected fault (whole)"),
-        (health(moving="1 of 3 pods are new"), [], "the workload is not stable: 1 of 3 pods are new (whole)"),
+        (health(1, 1), [], "and the group has no other pod (safety.quorum.spare_lone)"),
+        (health(4, 5), [], "and 1 is missing for reasons other than an injected fault (safety.quorum.whole)"),
+        (health(3, 5), [], "and 2 are missing for reasons other than an injected fault (safety.quorum.whole)"),
+        (
+            health(moving="1 of 3 pods are new"),
+            [],
+            "the workload is not stable: 1 of 3 pods are new (safety.quorum.whole)",
+        ),
         (health(floors=(Floor("PDB", 0, "PDB shop/web: 0 allowed"),)), [], "PDB shop/web: 0 allowed"),
         (health(floors=(Floor("PDB", None, "PDB: unknown"),)), [], "PDB: unknown"),
         (health(floors=(Floor("PDB", 1, "PDB: 1"),)), ["web-2"], "PDB: 1; earlier faults are about to stop 1"),
@@ -62,7 +66,7 @@ def test_a_group_is_denied_with_the_rule_that_it_would_break(
 
 def test_all_broken_rules_are_named() -> None:
     reason = denied(evict(health(1, 2, floors=(Floor("PDB", 0, "PDB shop/web: 0"),), moving="it rolls out")))
-    for rule in ("1 must stay", "(whole)", "it rolls out", "PDB shop/web: 0"):
+    for rule in ("1 must stay", "(safety.quorum.whole)", "it rolls out", "PDB shop/web: 0"):
         assert rule in reason
 
 
@@ -96,7 +100,7 @@ def test_what_a_fault_stops_decides_what_is_checked() -> None:
     )
     assert (
         denied(GUARD(scene(kind="odd")))
-        == "cannot determine which targets odd makes unavailable (`unavailable` is not set)"
+        == "cannot determine which targets odd stops (its `unavailable` option is not set)"
     )
     by_effect = replace(GUARD, stops_by={"node-drain": lambda fault: NOBODY if fault.params else BLAST_RADIUS})
     assert denied(drain("web-1", guard=by_effect, group_health={}))

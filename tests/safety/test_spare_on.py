@@ -53,7 +53,7 @@ def test_several_days_can_be_spared() -> None:
 @pytest.mark.parametrize("value", ["today", "", "04.03.2026", "2026-03-32"])
 def test_a_value_that_is_no_date_denies_on_every_day(value: str) -> None:
     verdict = GUARD(scene(on("Deployment", {annotation_key(SPARE_ON): value})))
-    assert "is not a date such as" in denied(verdict)
+    assert "is not a valid date" in denied(verdict)
     assert verdict.fix and verdict.fix.text == f"correct or remove {SPARE_ON} on Deployment web"
 
 

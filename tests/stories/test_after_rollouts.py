@@ -218,7 +218,7 @@ def test_no_command_promises_a_time_or_counts_other_workloads(shop: Shop, capsys
     why(["deployment/web"], config=shop.config)
     check(config=shop.config)
     printed = capsys.readouterr().out
-    assert "pods: runs after rollouts, so its runs cannot be predicted" in printed
+    assert "pods: triggered by rollouts, so its runs cannot be predicted" in printed
     assert "next run: after the next rollout of the target's workload" in printed
     assert "can be targeted now" in printed, "1 % of all pods would be none"
     assert "`mode` setting selects 0 of" not in printed

@@ -45,12 +45,14 @@ def test_owners_hear_of_a_fault_and_how_to_spare_their_workload_that_day(
         assert notice["title"] == f"(test) ANNOUNCED: pod-evict on deployment shop/web at {local:%a %Y-%m-%d %H:%M %Z}"
         assert "Owner: team-web" in notice["message"]
         command = f"kubectl --context here annotate deployment web -n shop {SPARE_ON}={local:%Y-%m-%d} --overwrite"
-        assert f"to spare deployment shop/web on the day of the run: `{command}`" in notice["message"]
+        assert f"to exclude deployment shop/web from faults on the day of the run: `{command}`" in notice["message"]
         (announced,) = announced_runs(agent.app.context.ledger, shop.clock.now())
         assert (announced.at, announced.workloads[0].spare) == (at, command)
         capsys.readouterr()
         why(["shop/web"], config=shop.config)
-        assert f"To spare deployment shop/web on that day: {command}" in " ".join(capsys.readouterr().out.split())
+        assert f"To exclude deployment shop/web from faults on that day: {command}" in " ".join(
+            capsys.readouterr().out.split()
+        )
 
         agent.run(at)
         assert shop.evictions() == 1

@@ -81,9 +81,9 @@ def test_without_the_section_objects_are_not_read(shop: Shop, team: Team) -> Non
 
 
 def test_check_says_whether_the_definition_is_installed(shop: Shop, team: Team) -> None:
-    assert "gamedays.simian-army.io are installed" in run_simian("check", cwd=shop.folder).stdout
+    assert "gamedays.simian-army.io is installed" in run_simian("check", cwd=shop.folder, COLUMNS="300").stdout
     shop.server.answer(Request("DELETE", CRD.path(name="gamedays.simian-army.io"), b"", {}))
-    assert "gamedays.simian-army.io are not installed" in run_simian("check", cwd=shop.folder).stdout
+    assert "gamedays.simian-army.io is not installed" in run_simian("check", cwd=shop.folder, COLUMNS="300").stdout
 
 
 def test_a_manual_monkey_never_runs_by_itself(shop: Shop, team: Team) -> None:
@@ -276,9 +276,9 @@ def test_a_team_repeats_skips_and_goes_on(team: Team) -> None:
         team.apply(ASK, EVICT, DENIED)
         assert set(team.wait("Waiting")["commands"]) == {"go-on", "skip", "repeat", "stop"}
         team.order("repeat")
-        team.wait("Waiting", saying="Step 2 needs the `go-on` command")
+        team.wait("Waiting", saying="To start step 2, send the `go-on` command")
         team.order("skip")
-        team.wait("Waiting", saying="Step 3 needs the `go-on` command")
+        team.wait("Waiting", saying="To start step 3, send the `go-on` command")
         team.order("go-on")
         status = team.wait()
     assert states(status) == ["done", "skipped", "done"]

@@ -112,8 +112,8 @@ def test_an_object_that_was_refused_does_not_start_when_its_monkey_is_released_l
 @pytest.mark.parametrize(
     ("released", "message"),
     [
-        ("monkeys: [nodes]", "nodes injects node-cordon, which affects a node"),
-        ("monkeys: [hog]", "hog injects cpu-hog, which affects a node"),
+        ("monkeys: [nodes]", "nodes injects node-cordon, which affects a whole node"),
+        ("monkeys: [hog]", "hog injects cpu-hog, which affects a whole node"),
         ("monkeys: [pod]", "unknown monkey 'pod'; did you mean pods?"),
         ("probes: {a: {node_pressure: true}}", "the probe refers to the fault's target"),
         (
@@ -278,7 +278,7 @@ def test_a_namespace_has_so_many_starts_in_an_hour(team: Team) -> None:
         team.apply(DENIED)
         team.wait()
         team.apply(DENIED, DENIED)
-        team.wait("Pending", saying="1 starts per hour")
+        team.wait("Pending", saying="1 game day per hour")
         team.clock.off += timedelta(hours=1)
         assert team.wait()["result"] == "passed"
 

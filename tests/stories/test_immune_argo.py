@@ -72,7 +72,7 @@ def test_each_step_is_watched_for_its_own_time(canary: Shop, page: HealthPage) -
         break_page(system, page)
         assert (
             outcomes(app)[0].count(
-                "; aborted, so Argo Rollouts will return to revision 1; an abort does not restore the pod template"
+                "; aborted the rollout, so Argo Rollouts will return to revision 1; aborting does not restore the pod template"
             )
             == 1
         )

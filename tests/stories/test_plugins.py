@@ -115,7 +115,7 @@ def test_a_guard_that_hangs_is_not_asked_again_until_it_has_answered(shop: Shop,
     shop.configure(EVICT_PODS, safety=USE_GUARD)
     with shop.app() as app:
         assert len(run_monkey(app, "pods").denied) == 1, "no other target is tried while it hangs"
-        assert "has still not returned" in denials(run_monkey(app, "pods", 2))["theirs"]
+        assert "and is still running" in denials(run_monkey(app, "pods", 2))["theirs"]
         broken_plugins.release.set()
         until("the guard to answer", lambda: broken_plugins.Hangs.calls == 1, 30)
         assert run_monkey(app, "pods", 4).taken

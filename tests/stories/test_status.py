@@ -162,7 +162,7 @@ def test_a_fault_that_was_announced_is_shown_with_the_command_that_spares_its_wo
         agent.announce()
         assert re.search(
             r"announced: pod-evict on deployment shop/web at .*[\d:]+ CET \(in .*\) "
-            r"To spare deployment shop/web on that day: kubectl .* annotate deployment web -n shop simian-army/spare-on=",
+            r"To exclude deployment shop/web from faults on that day: kubectl .* annotate deployment web -n shop simian-army/spare-on=",
             printed(shop, capsys),
         )
 

@@ -82,7 +82,7 @@ class MissingPermissionToRevert(ServiceCut):
     revert_permissions = (("get", "", "services", ""),)
 
 
-@fails("write_ahead", "inject() wrote no fault mark")
+@fails("write_ahead", "inject() did not mark the target")
 class WithoutMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         self.port.patch(fault.target, [{"op": "add", "path": LABEL_PATH, "value": VALUE}])

@@ -20,6 +20,7 @@ PAGE = DOCS / "reference/faults.md"
 TESTS = DOCS.parent / "tests/faults/README.md"
 ON_REAL_NODE = ("e2e/test_real_node.py", "helm/test_install_node.py", "latency/test_service_latency.py")
 STOPS = {NOBODY: "", BLAST_RADIUS: "everything that must opt in", "target": "the target"}
+RETURNS = re.compile(r"^Return (a selector for |selectors for |the number of |what counts as unavailable: )?")
 PLATFORMS = {"kubernetes": "Kubernetes", "aws": "AWS", "toxiproxy": "toxiproxy"}
 
 
@@ -124,14 +125,14 @@ def _facts(plugin: Plugin, shared: Collection[Sequence[str]]) -> Iterator[Sequen
 
 
 def _first(method: Any) -> str:
-    """The first paragraph of a method's own docstring, as part of a sentence."""
-    text = (method.__doc__ or "").partition("\n\n")[0].strip().rstrip(".").removeprefix("Return ")
+    """The first paragraph of a method's own docstring, without the opening words that describe the return type."""
+    text = RETURNS.sub("", (method.__doc__ or "").partition("\n\n")[0].strip().rstrip("."))
     return text[:1].lower() + text[1:]
 
 
 def _down(kind: Any) -> str:
     by = getattr(kind, "unavailable_for", None) or getattr(kind, "most_unavailable", None)
-    return _first(by).removeprefix("what counts as unavailable: ") if by else STOPS[FaultOptions.of(kind).unavailable]
+    return _first(by) if by else STOPS[FaultOptions.of(kind).unavailable]
 
 
 def _tested(plugin: Plugin) -> str:

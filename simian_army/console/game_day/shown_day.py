@@ -41,7 +41,7 @@ class ShownDay(Value):
     def latest(self) -> datetime:
         """The latest time at which the game day's state is known.
 
-        This can be later than ``now``, because the clock of the process that runs the game day may be ahead of ours.
+        This can be later than ``now`` if the game day runs on a machine whose clock is ahead of the console's.
         """
         return max(self.now, self.events[-1].at) if self.is_live else self.events[-1].at
 

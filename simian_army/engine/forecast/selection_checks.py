@@ -24,7 +24,7 @@ CORRECT_LABELS = Fix("other", "fix the group's kube-monkey labels; until then, t
 
 
 class PaceCheck(Value):
-    """Deny a fault if the monkey's per-group frequency (`each_group`) would make this run skip the group.
+    """Deny faults in groups that this run skips because of the monkey's per-group frequency (`each_group`).
 
     ``members`` are the eligible members of the group.
     """
@@ -49,7 +49,7 @@ class PaceCheck(Value):
 
 
 class EmptyModeCheck(Value):
-    """Deny scheduled faults if the monkey's ``mode`` setting rounds down to zero targets, as 10% of 6 pods does.
+    """Deny faults in scheduled runs if the monkey's ``mode`` rounds down to zero targets, as 10% of 6 pods does.
 
     An immediate manual run is still allowed, because the user can choose the target with `--target`.
     """
@@ -69,7 +69,9 @@ class EmptyModeCheck(Value):
 
 
 class DryRunCheck(Value):
-    """Deny faults in dry-run mode, so that ``simian why`` reports that mode as a reason why nothing is injected.
+    """Deny faults in dry-run mode.
+
+    This lets ``simian why`` report that mode as a reason why nothing is injected.
 
     ``monkey`` is the name of the monkey that is in dry-run mode, or empty if the whole fleet is. ``also`` describes
     any other setting that must be changed before real faults can be injected.

@@ -41,7 +41,7 @@ GROUPS = 10
 
 
 class LaterAnswer(Value):
-    """Whether the guards would allow a fault in the future run that is scheduled for ``at``.
+    """The guards' predicted decision on a fault in the future run that is scheduled for ``at``.
 
     ``changed`` holds the verdicts of the guards that would decide differently than they do now, and ``denied`` holds
     all denials.

@@ -72,7 +72,7 @@ class _Revert(Struct):
 class InstanceStop(Value):
     """Stop an EC2 instance and start it again.
 
-    - Its memory is lost.
+    - The instance is shut down, not hibernated, so any data in RAM is lost.
     - Denied if the instance would [lose data or its address, or might not
       restart](../guides/aws.md#side-effects-of-stopping-an-instance), unless the `accept` parameter lists that risk.
     - Denied for Auto Scaling group members, Spot Instances, instances that boot from instance store, and Kubernetes

@@ -68,7 +68,7 @@ class NodeTaint(KubernetesFault):
     cluster_permissions = allow("list", "pods")
 
     def unavailable_for(self, fault: Fault) -> str:
-        """Return what counts as unavailable: every pod on the node with `NoExecute`, and none with other effects.
+        """Return what counts as unavailable: every pod on the node if `effect` is `NoExecute`; otherwise nothing.
 
         With `NoExecute`, the guards count even the pods that tolerate the taint.
         """

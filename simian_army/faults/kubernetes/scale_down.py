@@ -65,7 +65,7 @@ class ScaleDown(FieldFault):
         return pods_of_workload(fault.target)
 
     def most_unavailable(self, fault: Fault) -> int:
-        """Return how many pods the fault removes: the current replica count minus the number to keep."""
+        """Return the number of pods above the replica count that `to` specifies."""
         replicas = fault.target.facts.get("replicas")
         if not isinstance(replicas, int):
             raise PlatformError(f"{fault.target} does not specify its number of replicas (spec.replicas)")

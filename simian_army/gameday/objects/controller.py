@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from simian_army.core.clock import Clock
 from simian_army.core.errors import Conflict, Gone, PlatformError, SimianError
 from simian_army.core.log import warn
+from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.engine.context import EngineContext
 from simian_army.gameday.log import GameDayLog
@@ -65,7 +66,8 @@ class Controller(Struct):
     - ``_counts``: the number of objects in each namespace.
     - ``_unended``: the ID of each namespace's latest game day, kept until that game day is known to have ended. No
       earlier game day can still be open.
-    - ``_answers``: the response to each object's command, by UID, kept until it has been written to the status.
+    - ``_answers``: responses to the commands that users send with the ``simian-army/order`` annotation, by object UID.
+      Each response is stored until it has been written to the object's status.
     - ``_troubles``, ``_earlier_troubles``: the problems logged since the last listing, and those logged before it.
       They ensure that each problem is logged only once.
     """
@@ -291,7 +293,7 @@ class Controller(Struct):
         if self.days.is_busy(namespace) or namespace in self._unended:
             return "Waiting for the running game day in this namespace to end."
         if self.days.starts.in_last_hour(namespace, self.clock.now()) >= limits.per_hour:
-            return f"Waiting: this namespace has reached its limit of {limits.per_hour} game days per hour."
+            return f"Waiting: this namespace has reached its limit of {counted(limits.per_hour, 'game day')} per hour."
         if len(self.days.running) >= limits.at_once:
             return f"Waiting for another game day to end: the fleet runs at most {limits.at_once} at a time."
         return ""

@@ -23,7 +23,7 @@ ROLES = frozenset(
 Names such as ``web-canary`` and ``web-stable`` are reused in every rollout, so they cannot identify a release.
 """
 
-AGAIN = "replacing the earlier comparison of these releases; to store a new release instead, add --release NAME"
+AGAIN = "this result replaces an earlier one for the same releases; if this is a new release, add --release NAME"
 
 _WORD = re.compile(r"[a-z]+|[0-9]+")
 _NUMBERED = re.compile(r"release-([0-9]{1,9})")

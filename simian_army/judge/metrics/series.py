@@ -80,7 +80,7 @@ class Pair(Value):
         ``missing`` holds, for each query, the value to fill gaps with.
 
         Raises:
-            UsageError: the query used to return one series, but now returns several.
+            UsageError: a single series is expected, but the query returned several and has no ``missing`` value.
         """
         series, without = found[self.query], missing[self.query] if missing else None
         if self.labels is not None:

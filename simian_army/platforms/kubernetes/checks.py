@@ -44,7 +44,7 @@ _WITHOUT = {
     "configmaps": "workloads that refer to an affected Service only through a ConfigMap are not monitored",
     "get configmaps": "a rollback cannot check that the ConfigMaps required by the earlier revision still exist",
 }
-"""What stops working if an optional permission is missing. Keys are a resource, or a verb and a resource."""
+"""The consequence of each missing optional permission. Keys are a resource, or a verb and a resource."""
 
 
 class Checks(Value):

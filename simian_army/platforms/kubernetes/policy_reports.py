@@ -125,7 +125,7 @@ class PolicyReports(Value):
 
     def _try(self, call: Call) -> SimianError | None:
         if not self.may_go_on():
-            return PlatformError("this agent is no longer the leader")
+            return PlatformError("a halt or blackout is active, or this agent is stopping or losing its leader lease")
         try:
             self.finder.lists.client.act(call)
         except NOTHING_CHANGED as error:

@@ -242,7 +242,7 @@ def test_a_lost_subnet_needs_the_consent_of_all_that_is_in_it(ask: Questions) ->
     name = ask.world.start({"simian-army/group": "tills"}, SubnetId=subnet)
     assert f"instance 123456789012/{NORTH}/{name}: no simian-army/chaos tag" in ask.denial(zone_a)
     run_aws(ask.world, ask.remedy(zone_a))
-    assert "the group has no other instance (spare_lone)" in ask.denial(zone_a)
+    assert "the group has no other instance (safety.quorum.spare_lone)" in ask.denial(zone_a)
     ask.world.tag(name, {"simian-army/group": ""})
     assert ask.denial(zone_a) == ""
     assert "1 of them did not opt in" in ask.denial(cut("lost", "COUNT(1)"))
@@ -350,7 +350,7 @@ def test_a_template_cannot_get_around_the_opt_in_to_failovers(ask: Questions) ->
     assert "did not opt in to failovers" in ask.denial(cache)
     rds.add_tags_to_resource(ResourceName=arn("rds", "cluster:orders"), Tags=pairs(FAILOVER))
     assert ask.denial(failover) == ""
-    assert "matches cluster members (one)" in ask.denial(reboot)
+    assert "matches DB cluster instances (one)" in ask.denial(reboot)
     rds.add_tags_to_resource(ResourceName=arn("rds", "db:one"), Tags=pairs({"simian-army/opt-out": "true"}))
     assert "one: simian-army/opt-out=true" in ask.denial(failover)
 

@@ -136,7 +136,7 @@ def test_the_same_pair_judged_again_replaces_its_entry() -> None:
     pipeline = Pipeline()
     pipeline.release(2, latency=1.05)
     again = pipeline.judge("v1", "v0", latency=0.9)
-    assert "replacing the earlier comparison" in losses(again).notes[0]
+    assert "this result replaces an earlier one" in losses(again).notes[0]
     assert loss(pipeline.judge("v3", "v2", latency=1)).difference == pytest.approx(0.9 * 1.05, abs=0.02)
     assert len(pipeline.history.entries) == 3
 
@@ -162,8 +162,10 @@ def test_a_broken_chain_says_so_and_counts_from_the_gap() -> None:
     pipeline.release(2, latency=1.05)
     last = pipeline.judge("v4", "v3", latency=1.05)
     assert (last.judgement.verdict, losses(last).baseline) == ("pass", "v3")
-    unknown = "the history has no comparison of v3 with an earlier release"
-    assert losses(last).notes == (f"v0 is the oldest known release, but {unknown}: regressions are measured from v3",)
+    unknown = "no stored comparisons lead from it to v3"
+    assert losses(last).notes == (
+        f"v0 is the oldest known release, but {unknown}, so regressions are measured from v3 instead",
+    )
 
 
 def test_a_metric_that_is_new_or_had_no_data_says_how_far_back_it_is_known() -> None:
@@ -227,7 +229,7 @@ def test_a_reason_that_names_another_metric_says_that_losses_count_too() -> None
     pipeline.release(3, **fine, slowly=1.05, at_once=1)
     reason = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2).judgement.reason
     assert "but at_once regressed" in reason
-    assert reason.endswith("slowly also regressed; cumulative regressions in 1 of the metrics")
+    assert reason.endswith("slowly also regressed; 1 of the metrics regressed across releases")
 
 
 def test_an_unknown_release_cannot_be_named_good_and_nothing_is_kept() -> None:
@@ -257,7 +259,7 @@ def test_releases_without_names_follow_the_last_that_passed(groups: tuple[str, s
 def test_a_release_that_is_compared_with_a_role_keeps_its_name() -> None:
     pipeline = Pipeline()
     found = [losses(pipeline.judge(new, "stable", latency=1)) for new in ("v1", "v2", "v2")]
-    assert (found[-1].releases, "replacing the earlier" in found[-1].notes[0]) == (("v1", "v2"), True)
+    assert (found[-1].releases, "this result replaces an earlier" in found[-1].notes[0]) == (("v1", "v2"), True)
 
 
 def test_the_same_samples_do_not_count_twice() -> None:

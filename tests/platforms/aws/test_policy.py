@@ -88,7 +88,7 @@ def test_each_identity_has_a_policy_of_its_own(tmp_path: Path) -> None:
     ("options", "error"),
     [
         ("--for role", "--for 'role': this configuration only has policies for agent"),
-        ("--fault pod-evict", "--fault pod-evict is a kubernetes fault"),
+        ("--fault pod-evict", "--fault pod-evict: this fault runs on kubernetes"),
         ("--fault instance-stp", "did you mean instance-stop?"),
     ],
 )

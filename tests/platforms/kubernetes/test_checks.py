@@ -148,7 +148,7 @@ def test_custom_resources_that_are_not_installed_are_named() -> None:
         with serving(answer_as(*installed)) as server, connected(server.url, namespaces=("shop",)) as cluster:
             lines = [line for line in cluster.check([], [mesh, gateway]) if "installed" in line.detail]
             assert ({line.holds for line in lines}, len(lines)) == (fine, 2)
-            assert "backendtrafficpolicies.gateway.envoyproxy.io/v1alpha1 are not installed" in lines[1].detail
+            assert "backendtrafficpolicies.gateway.envoyproxy.io/v1alpha1 is not installed" in lines[1].detail
             assert cluster.find(gateway) == [], "there are none"
 
 

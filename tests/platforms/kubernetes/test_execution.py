@@ -79,7 +79,9 @@ def test_a_command_that_failed_says_whether_it_may_have_run(
 
 def test_without_a_connection_or_the_setting_nothing_is_run() -> None:
     with refusing_port() as port, connected(f"http://127.0.0.1:{port}", exec=True) as cluster:
-        with pytest.raises(PlatformError, match=r"create pods/exec shop/web-1: cannot be reached") as raised:
+        with pytest.raises(
+            PlatformError, match=r"create pods/exec shop/web-1: the API server cannot be reached"
+        ) as raised:
             cluster.run(POD, "app", ["sync"], 1)
         assert not isinstance(raised.value, Unknown)
     with serving(websocket()) as server, connected(server.url) as cluster:

@@ -45,7 +45,7 @@ _EFFECTS = {
 class ZoneShift(Value):
     """Shift a load balancer, Auto Scaling group or EKS cluster away from one zone.
 
-    - Takes effect once ARC has applied the shift. `hold` must be at least a minute.
+    - Takes effect once Application Recovery Controller (ARC) has applied the shift. `hold` must be at least a minute.
     - Denied, or ended early, if anyone else shifts a resource in the same account and region.
     - Zonal shift must be enabled, the resource must have capacity in other zones, and all its instances or targets must
       be healthy. The health of EKS nodes is not checked.
@@ -109,7 +109,7 @@ class ZoneShift(Value):
             raise Refused(f"zone {quoted(zone)} is not a zone name (such as eu-west-1a) or ID (such as euw1-az1)")
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Select the affected resources: a load balancer's target groups, or an Auto Scaling group's instances."""
+        """Return a selector for a load balancer's target groups, or an Auto Scaling group's instances."""
         target = fault.target
         if target.kind == "asg":
             return Selector("instance", fields=(("group", target.group),))

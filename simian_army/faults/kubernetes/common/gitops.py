@@ -93,5 +93,5 @@ def healing_warnings(fault: Fault, path: Path, owners: Iterable[Owner]) -> Itera
         yield f"{problem}; to prevent this, {setting}"
     owner = next((level for level in fault.target.levels if level.kind not in PASSIVE), None)
     if owner:
-        problem = f"the owner's controller may restore {field}, ending the fault early"
-        yield f"{owner.kind} {owner.name} owns this {fault.target.kind}: {problem}; choose a target without an owner"
+        problem = f"{owner.kind} {owner.name} owns this {fault.target.kind}, so its controller may restore {field}"
+        yield f"{problem} and end the fault early; to avoid this, choose a target without ownerReferences"

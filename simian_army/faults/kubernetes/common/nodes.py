@@ -136,9 +136,12 @@ def annotations_to_add(node: Json) -> list[str]:
 def zone_annotations(nodes: Sequence[Json]) -> dict[str, Any]:
     """Return undo data that records which autoscaler annotations the fault will add to ``nodes``.
 
-    It also records which nodes already have each annotation, so that the revert leaves those in place. To save space in
-    the fault's mark, these nodes are stored by index instead of by UID. ``nodes`` must therefore be in the same order
-    as the UIDs in the undo data's ``MARKED_OBJECTS`` list.
+    - ``annotations``: the annotations that are missing from at least one node.
+    - ``annotated``: for each of those annotations, the nodes that already have it and must keep it after the revert.
+      Omitted if there are none.
+
+    To save space, nodes are identified by their index in ``nodes``. Pass the nodes in the same order as their UIDs
+    appear under the undo data's ``MARKED_OBJECTS`` key.
     """
     added = [name for name in _KEEP_NODE if any(name not in _annotations(node) for node in nodes)]
     present = {name: [index for index, node in enumerate(nodes) if name in _annotations(node)] for name in added}

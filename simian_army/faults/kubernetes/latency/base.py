@@ -56,7 +56,7 @@ class ProxyFault(KubernetesFault):
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
         "struck": "the fault's target, used to verify the signed annotation that marks the fault",
-        "bearers": "the helper Service (kind/namespace/name), which also has the annotation that marks the fault",
+        "bearers": "the helper Service that the fault creates and annotates, as kind/namespace/name",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)

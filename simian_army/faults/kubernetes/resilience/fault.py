@@ -87,7 +87,9 @@ class ResilienceTests(KubernetesFault):
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "attended": Param(
             bool,
-            "for manual runs: also test discovered dependencies, and allow isolating the pod with a readiness gate",
+            "whether a person is watching the run; `simian test` sets this. If true, Services named in the pod "
+            "template or its ConfigMaps are also tested as dependencies, and the test runs even if its errors "
+            "could appear in the workload's metrics",
         ),
     }
     undo = {marks.SIGNED_FOR: "the workload", marks.MARKED_OBJECTS: "the test pod"}

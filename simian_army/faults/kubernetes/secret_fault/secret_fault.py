@@ -61,7 +61,7 @@ Other types are used by Ingresses, Helm or Kubernetes itself, so there is no way
 """
 
 _UNKNOWN_VALUE = "?"
-"""Stands in for the original value until the backup is read. It is not valid base64, so no real value equals it."""
+"""A placeholder for the original value until the backup is read. It is invalid base64, so no real value equals it."""
 
 
 class SecretFault(KeyFault):
