@@ -75,7 +75,7 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
         ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "in 20 of 60 samples, affected members report a nonzero"),
         ([-1] * 60, [1] * 60, UNCLEAR, "negative in 60 of 60 samples; a percentage of a negative value is meaningless"),
         ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: found 5, but need 7"),
-        (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, "required, because correlated samples"),
+        (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, ", because correlated samples are averaged in blocks"),
     ],
     ids=["of zero", "often of zero", "negative", "few", "alike"],
 )

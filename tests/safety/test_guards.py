@@ -391,4 +391,4 @@ def test_five_failed_runs_and_groups_are_named_and_the_others_counted() -> None:
 
     assert " more" not in reason(5)
     assert "shop/Deployment/o4 and 1 more have been blocked since " in reason(6)
-    assert "; and 1 more. Check" in reason(6)
+    assert "; and 1 more. To allow" in reason(6)
