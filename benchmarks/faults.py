@@ -24,7 +24,8 @@ PODS, NODES, ZONES = int(os.environ.get("PODS", "10000")), 40, 3
 PODS_EACH, NAMESPACES = 100, 10
 MEGABYTES = 256.0
 EVICTING = frozenset({"node-drain", "zone-outage"})
-HOLDS = {"node-drain": 10, "zone-outage": 150, "network-partition": 10}  # seconds
+HOLDS = {"node-drain": 40, "zone-outage": 180, "network-partition": 10}
+"""Seconds for which each fault is held. A fault that ends before its evictions do is inconclusive."""
 WRITTEN = frozenset({"nodes", "pods", "networkpolicies", "pods/eviction"})
 """The resources that these faults change. The first write to one of them begins the injection."""
 
@@ -60,6 +61,10 @@ REQUEST_GROUPS = (
     RequestGroup("list", "pods", "labelSelector=simian", "marked pods, at startup"),
     RequestGroup("list", "pods", "labelSelector", "pod readiness in the target's group, before and after"),
     RequestGroup("list", "pods", "", "pod readiness in the affected groups, 500 per page, one list per namespace"),
+    RequestGroup("watch", "pods", "", "detect crashes of the affected pods and their callers"),
+    RequestGroup("list", "services", "", "find the callers of the affected pods, one list per namespace"),
+    RequestGroup("get", "daemonsets", "", "the owner of the network plugin's pods"),
+    RequestGroup("create", "events", "", "Events on the target and the affected workloads"),
     RequestGroup("list", "nodes", "", "candidates, their zones and marks, and verification of the cleanup"),
     RequestGroup("get", "nodes", "", "before and after each write, and every 2 s while the fault is active"),
     RequestGroup("get", "pods", "", "before and after each write, and every 2 s while the fault is active"),
@@ -89,6 +94,10 @@ def create_pods(cluster: Cluster) -> None:
     for number, namespace in zip(range(PODS // PODS_EACH), cycle(namespaces), strict=False):
         deployment = world.deployment(f"web-{number}", PODS_EACH, {}, {"simian-army/chaos": "enabled"})
         cluster.admin.create(f"/apis/apps/v1/namespaces/{namespace}/deployments", deployment)
+    # A partition is inconclusive without a network plugin that enforces it, which is recognised by its name.
+    plugin = world.deployment("calico-node", 1, {}, {}) | {"kind": "DaemonSet"}
+    plugin["spec"] = {key: plugin["spec"][key] for key in ("selector", "template")}
+    cluster.admin.create("/apis/apps/v1/namespaces/kube-system/daemonsets", plugin)
     wait_until_ready(cluster)
 
 
