@@ -54,7 +54,7 @@ def test_an_object_is_left_alone_if_the_field_is_not_ours_and_tried_five_times_i
     assert port.acts == []
     port = deployment(entry(OURS, "replicas"))
     port.before_patch = [port.touch] * 5
-    assert "restoring the field managers of spec.replicas hit a conflict 5 times" in restore_owners(
+    assert "restoring the field managers of spec.replicas failed after 5 conflicts" in restore_owners(
         port, port.target(), PATH, [HELM]
     )
 

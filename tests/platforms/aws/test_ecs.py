@@ -72,8 +72,10 @@ def test_a_level_that_cannot_be_read_denies(ecs: Containers, aws: Aws, kind: str
     action, failed = f"ecs:Describe{kind}s", {"failures": [{"arn": "it", "reason": trouble}]}
     with failing(ecs.world.server, action) if trouble == "denied" else ecs.altered(action, lambda _: failed):
         found = aws.find(Selector("task", labels="team=shop"))
-    reasons = [consent("chaos", "task-stop", task).reason for task in found]
-    assert [reason.startswith(f"the labels of {kind} {ECS}") for reason in reasons] == [True] * 3
+    verdicts = [consent("chaos", "task-stop", task) for task in found]
+    assert [(verdict.allowed, f"labels of {kind} {ECS}" in verdict.reason) for verdict in verdicts] == [
+        (False, True)
+    ] * 3
 
 
 def test_tasks_are_selected_by_names_zones_and_the_tags_of_their_service(ecs: Containers, aws: Aws) -> None:
