@@ -20,9 +20,9 @@ _NOT_OBSERVED = ("Unknown", "ContainerStatusUnknown")
 
 
 class Restart(Value):
-    """One or more restarts of a container.
+    """One or more exits of a container, whether or not the kubelet has restarted it yet.
 
-    ``count`` is the number of restarts, and ``termination`` describes how the container last exited. ``is_updated`` is
+    ``count`` is the number of exits, and ``termination`` describes how the container last exited. ``is_updated`` is
     True if the pod's spec was changed, in which case the restart does not indicate a failure.
     """
 

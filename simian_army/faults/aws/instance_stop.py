@@ -209,7 +209,7 @@ class InstanceStop(Value):
         """Try to start all the instances with a single request.
 
         Return a function that the caller must then call for each instance. If the batch request failed, that function
-        starts the instance individually; otherwise it does nothing.
+        starts the instance individually; otherwise it does nothing. A throttled request raises ``Throttled`` instead.
         """
         found = [(revert, instances.get(revert.fault.target.id)) for revert in reverts]
         to_start = [revert.fault.target for revert, obj in found if obj and self._must_start(revert, obj)]

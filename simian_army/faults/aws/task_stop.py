@@ -90,9 +90,13 @@ class TaskStop(MomentaryFault):
         if task.get("desiredStatus") != "STOPPED":  # ECS is eventually consistent
             return Evidence(holds=False, detail=f"the task is {state}, and ECS is not stopping it", under_way=True)
         if not reason.startswith(_OURS):
-            return Evidence(holds=False, detail=f"the task was stopped for another reason: {reason or 'none given'}")
+            return Evidence(
+                holds=False, detail=f"the task was stopped, but not by this fault: {reason or 'no reason given'}"
+            )
         if state == "RUNNING":
-            return Evidence(holds=True, detail="ECS is stopping the task, but it is still running", under_way=True)
+            return Evidence(
+                holds=True, detail="the task is still running, but ECS has begun to stop it", under_way=True
+            )
         # Do not wait for STOPPED: a task drains for 5 minutes by default, and gets no new requests during that time.
         return Evidence(holds=True, detail=f"the task is {state}", facts={"state": state})
 

@@ -63,7 +63,8 @@ class ContainerKill(MomentaryFault):
         container = find_container(self.port, fault)
         if container.pod_spec.get("shareProcessNamespace") or container.pod_spec.get("hostPID"):
             raise Refused(
-                f"{fault.target}: cannot signal {container.name}: it shares a process namespace, so it is not PID 1"
+                f"{fault.target}: cannot signal container {container.name}: "
+                "the pod uses a shared process namespace, so the container's main process is not PID 1"
             )
         expect_restarted(fault, container.pod_spec, container.spec)
         grace = container.pod_spec.get("terminationGracePeriodSeconds")

@@ -36,7 +36,7 @@ class JobSuspend(FieldFault):
     target_kind = "job"
     unavailable = NOBODY  # a Job serves no requests; only its own work stops, which it has opted in to
     restores = ("spec.suspend",)
-    undo = {"suspend": "the original value: false, or null if it was not set", "owners": OWNERS}
+    undo = {"suspend": "the original `spec.suspend`: false, or null if it was not set", "owners": OWNERS}
     permissions = (*allow("get,list,patch", "jobs.batch"), *allow("list", "pods"))
     revert_permissions = allow("get,patch", "jobs.batch")
 

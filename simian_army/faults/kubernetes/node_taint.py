@@ -131,7 +131,7 @@ class NodeTaint(KubernetesFault):
             )
         prefix = key.partition("/")[0]
         if prefix.endswith(("kubernetes.io", "k8s.io")) and prefix not in _IGNORED_BY_AUTOSCALER:
-            raise Refused(f"{cls.name}: Kubernetes manages {key} automatically; use another key")
+            raise Refused(f"{cls.name}: the taint key {key} is reserved for Kubernetes; use another key")
         return {"key": key, "effect": effect, **({"value": value} if value else {})}
 
     check_params = _taint
@@ -141,7 +141,7 @@ class NodeTaint(KubernetesFault):
         node = read_target(self.port, fault)
         key, effect = taint["key"], taint["effect"]
         if (key, effect) in [(present.get("key"), present.get("effect")) for present in _taints(node)]:
-            raise Refused(f"{fault.target} already has the taint {key}:{effect}, which the revert would remove")
+            raise Refused(f"{fault.target} already has the taint {key}:{effect}, so the revert would wrongly remove it")
         return node
 
     def _observe_pods(self, fault: Fault, taint: Json) -> Evidence:

@@ -42,7 +42,7 @@ class PodFailure(KubernetesFault):
     undo = {
         "images": "the original image of each changed container, by container name",
         "image": "the image that the fault sets",
-        "restarts": "each container's restart count before the fault, used to detect that it was stopped",
+        "restarts": "each container's restart count before the fault, used to detect that the container has stopped",
         "grace": "the pod's grace period in seconds, added to the time allowed for the fault to take effect",
     }
     permissions = allow("get,patch", "pods")
@@ -70,7 +70,7 @@ class PodFailure(KubernetesFault):
             raise Refused(f"{fault.target} has no container {wanted}; available containers: {', '.join(containers)}")
         images = {name: str(container.get("image")) for name, container in chosen.items()}
         if image in images.values():
-            raise Refused(f"a container in {fault.target} already has the image {image}")
+            raise Refused(f"a container in {fault.target} already has the image {image}; choose a different `image`")
         for container in chosen.values():
             expect_restarted(fault, pod["spec"], container)
         restarts = {

@@ -57,7 +57,7 @@ class RolloutRestart(MomentaryFault):
         """As many pods as a rollout replaces at a time: `maxUnavailable`, or all pods with the `Recreate` strategy."""
         at_once = fault.target.facts.get("at_once")
         if not isinstance(at_once, int):
-            raise PlatformError(f"{fault.target} does not specify how many pods a rollout replaces at a time")
+            raise PlatformError(f"{fault.target}: cannot determine how many pods a rollout replaces at a time")
         return at_once
 
     def prepare(self, fault: Fault) -> Json | None:

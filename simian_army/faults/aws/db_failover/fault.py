@@ -41,7 +41,7 @@ class DbFailover(MomentaryFault):
     own_opt_in: ClassVar[bool] = True
     target_replaces: ClassVar[bool] = True
     without_agent: ClassVar[str] = "momentary: AWS completes the failover automatically"
-    afterwards: ClassVar[str] = "failing back would cause a second outage"
+    afterwards: ClassVar[str] = "the new primary stays in place, because failing back would cause a second outage"
     params: ClassVar[Params] = {
         "to": Param(str, "the reader instance to promote; by default, AWS chooses one", example="orders-2"),
         "shard": Param(
@@ -92,7 +92,7 @@ class DbFailover(MomentaryFault):
 
     def observe(self, fault: Fault) -> Evidence:
         if not fault.undo:
-            return Evidence(holds=False, detail="the previous writer is unknown")
+            return Evidence(holds=False, detail="cannot verify the failover, because the previous writer is unknown")
         return self._failover(fault).progress(fault.undo)
 
     def _failover(self, fault: Fault) -> Failover:

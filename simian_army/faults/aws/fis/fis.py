@@ -141,7 +141,7 @@ class Fis(Value):
             *refusals.of_length(template, fault.hold),
             *refusals.of_resources(template, fault.others),
             *refusals.of_account(template, region),
-            *(f"{each}: wait until it ends" for each in running),
+            *(f"{each}: wait until that experiment ends" for each in running),
         )
         checked = sorted(_short_hash(other.id) for other in refusals.candidates(fault.others))
         databases = plan_failovers(self.port, fault.others, self.clock.now())
@@ -155,7 +155,7 @@ class Fis(Value):
         yield from filter(None, [self.irreversible_because(fault)])
         yield from refusals.of_skipped_actions(template, fault.others)
         if any(other.kind == "network-interface" and other.facts.get(fis.IS_DATABASE) for other in fault.others):
-            yield "a target subnet contains a database or cache; whether it has a standby or recovers is not checked"
+            yield "a target subnet contains a database or cache; the run does not check for a standby or for recovery"
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
             yield "the injected API errors affect everything that uses the role, but only the role's opt-in is checked"

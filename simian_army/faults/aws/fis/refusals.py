@@ -33,7 +33,7 @@ _RUNNING_FILTER = '{"path": "State.Name", "values": ["running"]}'
 def of_template(template: Template, scope: str) -> Iterator[str]:
     """Yield problems with the template itself. If there are any, the template's blast radius cannot be determined."""
     if template.experiment_options.account_targeting != "single-account":
-        yield "multi-account experiments cannot be checked: create a template in each account"
+        yield "the safety checks do not support multi-account experiments: create a template in each account"
     if not template.alarms:
         yield "the template has no stop condition: add a CloudWatch alarm"
     if all(action.is_passive for action in template.actions.values()):
@@ -62,13 +62,13 @@ def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
     if target.resource_type not in fis.RESOURCE_TYPES:
         yield f"has type {one_line(target.resource_type, 128)}, which cannot be checked for opt-in: remove the target"
     elif target.resource_type == fis.ROLE and not target.resource_arns:
-        yield "selects IAM roles by tag, so the roles cannot be checked: list them in resourceArns"
+        yield "selects IAM roles by tag, so their opt-in cannot be checked: list them in resourceArns"
     elif not target.is_bounded:
         how = f"add {fis.OPT_IN_TAGS[0]}=enabled to its resourceTags, or list the resources in resourceArns"
         yield f"could select resources that did not opt in: {how}"
     for arn in target.resource_arns:
         if arn.split(":")[3:5] not in ([region, account], ["", account]):
-            yield f"lists {one_line(arn, 200)}, which is not in {scope}: remove it"
+            yield f"lists {one_line(arn, 200)}, which is not in the account and region {scope}: remove the ARN"
 
 
 def of_length(template: Template, hold: timedelta) -> Iterator[str]:
@@ -90,7 +90,7 @@ def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
         found = {other.id for other in candidates(others, name)}
         about = f"target {maybe_quoted(name)}"
         for arn in sorted({*target.resource_arns} - found):
-            yield f"{about} lists {one_line(arn, 200)}, which is not an existing {target.resource_type}: remove it"
+            yield f"{about} lists {one_line(arn, 200)}, but no such {target.resource_type} exists: remove the ARN"
         if dead := [other.name for other in candidates(others, name) if other.facts.get(fis.IS_TERMINATED)]:
             yield f"{about} matches terminated instances ({join_first(dead, 3)}): add the filter {_RUNNING_FILTER}"
         if target.resource_type == fis.DB and (members := [db.name for db in candidates(others, name) if db.levels]):

@@ -100,10 +100,12 @@ class ZoneChoice(Value):
             there = members.by_zone.get(zone.name, 0)
             total = sum(members.by_zone.get(each.name, 0) for each in self.zones)
             if there and there == total:
-                return f"all {members.what} are in {zone}, so nothing would take over; add capacity in another zone"
+                return (
+                    f"all {members.what} are in {zone}, so no other zone could take over; add capacity in another zone"
+                )
             if there * 100 > self.max_percent * total:
                 return (
-                    f"{there} of {total} {members.what} are in {zone}, which exceeds the limit of "
+                    f"{there} of {total} {members.what} are in {zone}, but the limit is "
                     f"{self.max_percent}%; add capacity in other zones, or raise `max_percent` in the fault's `params`"
                 )
         return ""

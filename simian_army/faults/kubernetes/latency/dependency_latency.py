@@ -99,7 +99,10 @@ class DependencyLatency(ProxyFault):
         service = self.port.get(fault.target)
         if service is not None:
             ports = _ports(fault, service)
-            yield f"connections to ports other than {', '.join(map(str, ports))} will fail; add any others to `ports`"
+            yield (
+                f"connections to ports other than {', '.join(map(str, ports))} will fail; "
+                "set `ports` to all ports that clients use"
+            )
             if find_greeting(str(value_at(service, _HOST)), ports, fault.params.get("probe")) is None:
                 yield f"latency will not be measured: {why_no_greeting(ports)}"
 

@@ -46,8 +46,8 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
     only_on_pods = [policy for policy in on_pods if not policy_selects(policy, MANAGED)]
     if only_on_pods and not any(policy in ingress for policy in for_proxies):
         yield (
-            f"{_names(only_on_pods)} restricts access to the Service's pods, but clients could bypass it through the "
-            f"proxy pods: add a NetworkPolicy that selects {PROXIES} and admits the same clients"
+            f"{_names(only_on_pods)} restricts access to the Service's pods, but the proxy pods would let clients "
+            f"bypass that restriction: add a NetworkPolicy that selects {PROXIES} and admits the same clients"
         )
     if on_pods and not any(_admits(policy, "ingress", MANAGED, traffic) for policy in on_pods):
         why = _why(on_pods, "ingress", traffic)

@@ -70,7 +70,7 @@ def _describe_measured(reports: Reports) -> Evidence:
         return Evidence(holds=False, detail=_sentence(reports, "not measured yet"), under_way=True)
     if why := why_hidden(reports.spec, before, during):
         return Evidence(holds=True, detail=_sentence(reports, f"not measured: {why}"))
-    no_effect = "which shows no effect" if during.failed < during.requests else "which is not the requested effect"
+    no_effect = "so no effect was observed" if during.failed < during.requests else "so the effect cannot be confirmed"
     judged = {True: "", False: f", {no_effect}", None: ", but there were too few requests to see the effect"}[effect]
     detail = _sentence(reports, f"measured {_times(reports, 'now')}{judged}")
     # reported as in progress, so that a brief lack of effect, as on a busy node, does not end the fault
@@ -91,7 +91,7 @@ def _why_unmeasured(reports: Reports) -> str:
     if spec.greeting is None:
         return why_no_greeting([port.listen for port in spec.ports])
     is_silent = reports.statuses and not _most(reports, "before")
-    return "the host did not respond to the probe; check that `probe` matches its protocol" if is_silent else ""
+    return "the host did not respond to the probe; set `probe` to the host's protocol" if is_silent else ""
 
 
 def _asked(reports: Reports) -> Iterator[str]:
@@ -171,7 +171,7 @@ _HIDDEN: Mapping[str, str] = {
 """The toxic types whose effect does not show in successful probe requests, each with an explanation for the user."""
 
 _SURE = 15
-"""The sample size needed to conclude that a toxic (a toxiproxy network effect) is not working.
+"""The sample size needed to conclude that a toxic (a toxiproxy effect) with a toxicity below 1 is not working.
 
 This counts only the probe requests that the toxic should affect, so a toxic that applies to half of all connections
 needs 30 requests. At this size, the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in 1,000

@@ -158,7 +158,10 @@ def _port_reasons(service: Json, pods: Sequence[Json], policies: Sequence[Json])
         numbers = port_numbers(target, pods) if isinstance(target, str) else [target]
         if len(numbers) != 1:
             found = f"resolves to {' and '.join(map(str, numbers))}" if numbers else "is not defined"
-            yield f"port {entry['port']} has targetPort {target}, which {found}; give it the same number in all pods"
+            yield (
+                f"port {entry['port']} has targetPort {target}, which {found}; "
+                f"define a container port named {target} with the same number in all pods"
+            )
         elif numbers[0] == API_PORT:
             yield f"port {entry['port']} targets port {API_PORT}, which toxiproxy uses in the proxy pods; {OTHER}"
         for labels in different.values() if len(numbers) == 1 and policies else ():

@@ -125,7 +125,7 @@ def find_dependencies(
 ) -> list[Dependency]:
     """Return the dependencies listed in ``params`` and in the workload's ``simian-army/dependencies`` annotation.
 
-    If the ``attended`` parameter is set, as it is for manual runs, also include any Service whose name appears in the
+    If the ``attended`` parameter is set, as it is by `simian test`, also include any Service whose name appears in the
     pod template or its ConfigMaps.
     """
     namespace = workload.namespace

@@ -62,7 +62,10 @@ def expect_connection(pod: RunningPod, dependency: Dependency) -> None:
             "set --request to a path that uses this dependency, and check that the pod connects by host name"
         )
     if pod.tick.unreachable:
-        raise NotTested(f"the sidecar cannot reach {dependency.name}; check that it is up and that no policy blocks it")
+        raise NotTested(
+            f"the sidecar cannot reach {dependency.name}; "
+            "check that the dependency is up and not blocked by a network policy"
+        )
 
 
 def refuse(pod: RunningPod, dependency: Dependency, endpoint: Endpoint) -> Stage:
@@ -114,7 +117,7 @@ def restore(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
     # A success among the last requests means that a pool is still replacing its connections.
     recent = [request for request in requests if request.end >= began + limit / 2]
     if not recent:  # responses with status 429 are not recorded
-        return Stage("the test requests were rate-limited, or too slow to evaluate", is_complete=False)
+        return Stage("the test requests were rate-limited or too slow, so recovery was not verified", is_complete=False)
     if pod.tick.time - began < limit or not all(request.error for request in recent):
         return Stage(f"the pod had only partly recovered after {limit:g} s", is_complete=False)
     error = usual_error(requests) or "no response"
@@ -153,7 +156,9 @@ def hang(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
     requests = pod.since(began)
     gave_up = longest() >= normal + SLOW or any(request.error for request in requests)
     if not gave_up and len(requests) < ENOUGH:
-        return Stage("too few requests finished while the dependency hung", is_complete=False)
+        return Stage(
+            "too few requests finished while the dependency hung, so timeouts were not tested", is_complete=False
+        )
     what = "gave up after" if gave_up else f"served all {len(requests)} requests within"
     evidence = f"{what} {longest():.1f} s while the dependency hung"
     return Stage(evidence, None, (WeaknessId.NO_TIMEOUT,))

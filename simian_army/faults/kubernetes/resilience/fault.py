@@ -192,7 +192,10 @@ class ResilienceTests(KubernetesFault):
         workload, services = read_workload(port, fault), port.list_namespace("service", scope)
         endpoint, isolation = find_endpoint(workload, services, params), isolate(port, workload, services)
         if isolation.gated_because not in ("", SELECTS_ALL) and not params.get("attended"):
-            reason = "the test pod's errors could appear in the service's metrics; run `simian test` manually"
+            reason = (
+                "the test pod must keep that label, and its errors could appear in the service's metrics; "
+                "to accept this risk, run `simian test` manually"
+            )
             raise Refused(f"{isolation.gated_because}, so {reason}")
         design = PodDesign(endpoint, isolation, port.resilience_settings(), pod_user(port, scope))
         wanted = params.get("only") or (STARTUP, SHUTDOWN, DEPENDENCY)

@@ -81,7 +81,7 @@ SELECTS_ALL = "a PodDisruptionBudget selects the test pod regardless of its labe
 
 
 def _first(reasons: Sequence[str]) -> str:
-    return reasons[0] if reasons else "removing labels from the test pod would not prevent this"
+    return reasons[0] if reasons else "the selector would match even if the pod's labels were removed"
 
 
 def _keys(selector: Json | None) -> Iterator[str]:

@@ -143,7 +143,7 @@ def check_shutdown(pod: RunningPod, endpoint: Endpoint, drain: float) -> Resilie
     serving, drops = _judge_serving(requests, deleted, drain, endpoint)
     exiting, ignores = _judge_exit(pod, deleted, grace, is_capped=grace < own_grace)
     if ignores and requests and requests[-1].start - deleted > drain + LOG_DELAYS[0] + 1:
-        exiting, ignores = "was killed, possibly because test requests continued too long; run the test again", None
+        exiting, ignores = "was killed, possibly because test traffic delayed its exit; run the test again", None
     if drops is False and endpoint.lacks_path:
         serving, drops = f"{serving} ({NO_PATH})", None
     verdicts = {WeaknessId.DROPS_REQUESTS: (serving, drops), WeaknessId.IGNORES_SIGTERM: (exiting, ignores)}
@@ -228,7 +228,7 @@ def _judge_exit(pod: RunningPod, deleted: float, grace: int, *, is_capped: bool)
         and unix_time(end["finishedAt"]) + 1 >= deleted + grace
     ]
     if killed and is_capped:
-        return f"was still running after {grace} s; the test did not wait for its full grace period", None
+        return f"was still running after {grace} s; the test did not wait for the pod's full grace period", None
     if killed:
         # Native sidecars are signalled after the other containers, so they had no chance if one of those was killed.
         main = [each["name"] for each in at(pod.obj, "spec.containers") if each["name"] in killed]

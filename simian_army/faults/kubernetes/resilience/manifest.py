@@ -78,7 +78,10 @@ class PodDesign(Value):
                 remedy = (
                     f"put {dependency.name}:{port} in an environment variable, so that the test can change the port"
                 )
-                return replace(dependency, problem=f"the application itself listens on port {port}; {remedy}")
+                return replace(
+                    dependency,
+                    problem=f"the sidecar cannot proxy port {port}, because the application listens on it; {remedy}",
+                )
         return dependency
 
     def _redirect(self, spec: dict[str, Any], dependency: Dependency) -> Iterator[Json]:

@@ -221,7 +221,7 @@ class Session(Struct):
             stage = Stage(str(error), is_complete=False)
         if stage.is_complete:
             return self._with_patch(found, change, stage.evidence)
-        return replace(found, advice=f"{found.advice} The test did not pass with {change.summary}: {stage.evidence}.")
+        return replace(found, advice=f"{found.advice} A retest with {change.summary} did not pass: {stage.evidence}.")
 
     def _with_patch(self, found: Weakness, change: TemplateChange, evidence: str) -> Weakness:
         verified = f"with {change.summary} it {evidence}"

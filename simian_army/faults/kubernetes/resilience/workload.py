@@ -100,7 +100,7 @@ def _strategy_problems(running: Json) -> Iterator[str]:
     if at(running, "spec.strategy.type") == "Recreate":
         yield "the workload uses the Recreate strategy, so running an extra pod may be unsafe"
     if any(at(running, f"spec.strategy.{kind}.maxSurge") in _NO_SURGE for kind in ("rollingUpdate", "canary")):
-        yield "the workload's maxSurge is 0, which does not allow an extra pod"
+        yield "the workload's maxSurge is 0, so running an extra pod may be unsafe"
 
 
 def _pod_problems(port: KubernetesResiliencePort, namespace: str, template: Json) -> Iterator[str]:
@@ -108,7 +108,7 @@ def _pod_problems(port: KubernetesResiliencePort, namespace: str, template: Json
     if at(template, "spec.hostNetwork"):
         yield "the workload uses the host network, so a test pod cannot be isolated"
     if any(each.get("hostPort") for container in containers for each in items_at(container, "ports")):
-        yield "the workload uses a host port, so a test pod would receive traffic"
+        yield "the workload uses a host port, so a test pod would receive real traffic"
     mounts = [mount for container in containers for mount in items_at(container, "volumeMounts")]
     written = {mount.get("name") for mount in mounts if not mount.get("readOnly")}
     for volume in items_at(template, "spec.volumes"):
