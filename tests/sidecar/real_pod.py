@@ -28,6 +28,13 @@ from tools.cluster.waiting import until
 ROOT = build.HERE.parents[1]
 FILES = "/run/files"
 PORTS = (ProxiedPort("http", 8080, "127.0.0.1:9000"),)
+# `python -m http.server` has a listen backlog of 5. On a busy machine it drops connections, which looks like latency.
+WEB_SERVER = f"""
+import http.server, os
+os.chdir("{FILES}")
+http.server.ThreadingHTTPServer.request_queue_size = 1024
+http.server.ThreadingHTTPServer(("127.0.0.1", 9000), http.server.SimpleHTTPRequestHandler).serve_forever()
+"""
 
 
 class RealPod:
@@ -43,7 +50,7 @@ class RealPod:
         self.namespaces.run("truncate", "--size=1K", f"{FILES}/small")
         self.namespaces.run("truncate", "--size=200K", f"{FILES}/medium")
         self.namespaces.run("truncate", "--size=900M", f"{FILES}/big")
-        self.python("web", "-m", "http.server", "9000", "--bind", "127.0.0.1", "--directory", FILES)
+        self.python("web", "-c", WEB_SERVER)
         until("the web server to answer", lambda: self.succeeds("curl", "-sf", "http://127.0.0.1:9000/small"), 20)
 
     def start_toxiproxy(self) -> Part:
@@ -110,8 +117,8 @@ class RealPod:
         return float(self.namespaces.run(*words))
 
     def delays(self) -> bool:
-        """Whether each of five requests takes as long as the toxic says; a busy machine may slow some of them."""
-        return all(self.seconds() >= 0.2 for _ in range(5))
+        """Return False as soon as a request is faster than the toxic allows. A busy machine can slow many in a row."""
+        return all(self.seconds() >= 0.2 for _ in range(40))
 
     def succeeds(self, *command: str) -> bool:
         """Whether a command ends with code 0."""

@@ -37,9 +37,11 @@ while True:
 ASKS_AGAIN_AND_AGAIN = """
 import threading, time, urllib.request
 def ask():
-    urllib.request.urlopen("http://127.0.0.1:8080/small").read()
+    while True:
+        urllib.request.urlopen("http://127.0.0.1:8080/small").read()
+        time.sleep(0.05)
 print("began", flush=True)
-while True:
+for _ in range(4):  # a fixed number, so that requests do not pile up on a busy machine
     threading.Thread(target=ask).start()
     time.sleep(0.05)
 """
