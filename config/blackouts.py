@@ -96,7 +96,7 @@ class BlackoutSection(Section):
     weekdays: Days = Field(default=frozenset(), description="Days of the week.")
     daily: Windows | None = Field(
         default=None,
-        description="Daily time ranges, excluding the end time. An overnight range belongs to the day it starts on.",
+        description="Daily time ranges. End times are exclusive. An overnight range belongs to the day it starts on.",
     )
     dates: Ranges | None = Field(
         default=None,

@@ -54,7 +54,7 @@ def _check_limit(value: object) -> object:
     number = whole_number(value.strip()) if isinstance(value, str) else value  # text, as from an environment variable
     if value is None or (isinstance(number, int) and not isinstance(number, bool) and number >= 0):
         return number
-    raise ValueError(f"{value!r} is invalid: must be a non-negative integer; only `per_day` accepts fractions")
+    raise ValueError(f"must be a non-negative integer, not {value!r}; only `per_day` accepts fractions")
 
 
 def _require_days(days: frozenset[int]) -> frozenset[int]:
@@ -94,7 +94,7 @@ class MonkeyBudget(Section):
     )
     due_after: DueAfter = Field(
         default=None,
-        description="If an opted-in group has had no fault for this long, it gets priority when targets are selected.",
+        description="When selecting targets, prioritize opted-in groups that have had no fault for this long.",
     )
 
 

@@ -131,7 +131,7 @@ def _expect_same_key(changed: LoadedConfig, loaded: LoadedConfig) -> None:
     tags that record active faults on their targets.
     """
     if changed.settings.key != loaded.settings.key:
-        raise UsageError("the fleet key has changed: to apply it, restart the agent when no fault is active")
+        raise UsageError("the fleet key has changed: to use the new key, restart the agent when no fault is active")
 
 
 def _read(file: Path) -> bytes | None:

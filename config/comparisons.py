@@ -29,7 +29,7 @@ class Serve(Listener):
 
 
 class ComparisonSection(JudgeSection):
-    """Compare a new release with the old one. In a metric's query, `$members` selects each release in turn."""
+    """Compare a new release with the old one. In each metric, `$members` expands to a release's name."""
 
     FOR_ALL: ClassVar[frozenset[str]] = (JudgeSection.FOR_ALL - {"control"}) | {
         "warm_up",
@@ -48,7 +48,7 @@ class ComparisonSection(JudgeSection):
         description="How long metrics must be collected before the verdict can be `pass`.",
     )
     last: Duration = Field(
-        default=timedelta(hours=1), description="How far back to look, at most, when comparing metrics."
+        default=timedelta(hours=1), description="Maximum age of the metric samples that are compared."
     )
     timeout: Duration | None = Field(
         default=timedelta(seconds=8),
@@ -75,7 +75,7 @@ class ComparisonSection(JudgeSection):
                 f"use {span(shortest)} or more",
             )
         elif self.last > MOST_SAMPLES * every:
-            why = f"with one sample every {span(every)}, this period exceeds the limit of {MOST_SAMPLES} samples"
+            why = f"sampling every {span(every)} for {span(self.last)} would exceed the limit of {MOST_SAMPLES} samples"
             yield "last", why, "use a shorter period, or increase `every`"
 
 

@@ -30,7 +30,7 @@ class WatchEntry(Section):
     name: str = Field(
         pattern=r"^[a-z0-9][a-z0-9-]{0,39}$",
         examples=["shop"],
-        description="Name of this entry. Events show it as `immune/NAME` where they would normally name a monkey.",
+        description="Name of this entry. Appears as `immune/NAME` in the `monkey` field of events.",
     )
     select: WorkloadSelect = optional_section("Workloads to watch. Defaults to all.")
     steady_state: tuple[SteadyStateSection, ...] = Field(

@@ -71,8 +71,8 @@ class JudgeMetric(Section):
         default=FATAL,
         examples=["5x"],
         description=(
-            "Fail the comparison outright if this metric is this many times worse than in the control group, across "
-            "the whole confidence interval. Does not apply to `info` metrics."
+            "Regression factor that fails the comparison regardless of the other metrics. For example, `5x` fails it "
+            "if this metric is clearly five times worse than in the control group. Does not apply to `info` metrics."
         ),
     )
     limit: float | None = Field(
@@ -97,8 +97,8 @@ class JudgeMetric(Section):
     required: bool = Field(
         default=True,
         description=(
-            "If `true`, missing data lowers the score. With `role: guard`, it also prevents a `pass` verdict. If "
-            "`false`, the metric is ignored when it has no data."
+            "If `true`, missing data lowers the score. With `role: guard`, missing data also prevents a `pass` "
+            "verdict. If `false`, the metric is ignored when it has no data."
         ),
     )
 

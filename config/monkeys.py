@@ -56,7 +56,7 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
     if monkey.announce is None:
         return
     if monkey.on != "kubernetes":
-        why = f"`announce` is not supported on {monkey.on}, because opting out of a run needs a Kubernetes annotation"
+        why = f"`announce` is not supported on {monkey.on}, because owners opt out with a Kubernetes annotation"
         yield "announce", why, "remove `announce`, and use `simian plan --ical` to list upcoming runs"
     if monkey.schedule.after:
         why = "a run triggered by a rollout cannot be announced in advance"

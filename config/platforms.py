@@ -83,7 +83,9 @@ class Kubernetes(Section):
         default="",
         description="UID of the kube-system namespace, printed by `simian check`. Required unless this is a dry run.",
     )
-    server: str = Field(default="", description="Expected API server URL. A context that points elsewhere is rejected.")
+    server: str = Field(
+        default="", description="Expected API server URL. A kubeconfig context with a different URL is rejected."
+    )
     namespaces: Annotated[KubernetesPatterns, Some] = Field(
         default=("*",), description="Namespaces to search for targets."
     )
@@ -101,7 +103,7 @@ class Kubernetes(Section):
     )
     search_configmaps: bool = Field(
         default=False,
-        description="When looking for the workloads that call a Service, also search their ConfigMaps for its name.",
+        description="Also search ConfigMaps for a Service's name when discovering which workloads call that Service.",
     )
     labels: Mapping[str, str] = Field(
         default={},

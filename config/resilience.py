@@ -41,7 +41,7 @@ class ResilienceSection(Section):
         default=_DEFAULT.hang,
         ge=2 * _SECOND,
         le=timedelta(minutes=10),
-        description="The dependency test fails if a request hangs for this long while a dependency is unresponsive.",
+        description="How long a request may hang on an unresponsive dependency before the dependency test fails.",
     )
     reconnect: Duration = Field(
         default=_DEFAULT.reconnect,
@@ -50,7 +50,7 @@ class ResilienceSection(Section):
         description="How long requests may continue to fail after a dependency becomes available again.",
     )
     external_hosts: Patterns = Field(
-        default=(), description="Hosts outside the cluster that the dependency test is allowed to include."
+        default=(), description="Hosts outside the cluster that may be tested as a workload's dependencies."
     )
     cluster_domain: str = Field(
         default=_DEFAULT.cluster_domain,

@@ -81,7 +81,7 @@ class ForeignLabel(Section):
                 [(word, "the cluster sets this key automatically, so it cannot indicate an opt-in", "use another key")]
             )
         if not self.faults:
-            raise LocatedError([("faults", "the entry allows no faults", f"set faults: [{', '.join(POD_KILLS)}]")])
+            raise LocatedError([("faults", "must list at least one fault", f"set faults: [{', '.join(POD_KILLS)}]")])
         _check_faults(info, "faults", self.faults)
         self._check_tool()
         return self
@@ -105,7 +105,7 @@ class ForeignLabel(Section):
         wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
         if tool and wider:
             message, hint = (
-                f"{self.key} cannot allow this fault, because {tool} only kills pods",
+                f"{self.key} is not an opt-in to this fault, because {tool} only kills pods",
                 f"use only {', '.join(POD_KILLS)}",
             )
             raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
@@ -248,8 +248,8 @@ class Safety(Section):
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "Time limit for a group to recover from a fault. If it is exceeded, faults on that group are denied until "
-            "you record the cause with `simian analyse`."
+            "Time limit for a group to recover from a fault. If recovery takes longer, faults on that group are "
+            "denied until you record the cause with `simian analyse`."
         ),
     )
     probes: tuple[ProbeSection, ...] = Field(default=(), description="Health checks to run before and during a fault.")

@@ -80,7 +80,9 @@ class Schedule(Section):
         default=None,
         description="Set to `rollout` to run the monkey on a Deployment or StatefulSet after each of its rollouts.",
     )
-    manual: bool = Field(default=False, description="Run only through `simian once` and game days.")
+    manual: bool = Field(
+        default=False, description="Run the monkey only on demand, with `simian once` or in a game day."
+    )
     rest: Duration = Field(
         default=timedelta(0),
         le=timedelta(days=1),
@@ -139,7 +141,7 @@ class Schedule(Section):
                 "`between` and `jitter` cannot be used with `manual`: to restrict run times, use `safety.blackouts`"
             )
         if self.rest and not self.after:
-            raise ValueError("`rest` is the wait after a rollout, so it requires `after: rollout`")
+            raise ValueError("`rest` (the delay after a rollout) requires `after: rollout`")
         return self
 
     def _ever_runs(self) -> bool:
@@ -460,7 +462,9 @@ class Settings(Section):
         needed, duration = self.leader.shortest(request), self.leader.duration
         mistakes = []
         if duration and duration.total_seconds() < needed:
-            why = f"the leader lease must outlast the {request:g}s platform request timeout plus the renewal interval"
+            why = (
+                f"the leader lease is too short for the {request:g}s platform request timeout and the renewal interval"
+            )
             mistakes.append(("leader.duration", why, f"use {math.ceil(needed)}s or more, or remove the key"))
         if needed > LONGEST_LEASE.total_seconds():
             why = f"a request timeout of {request:g}s would require a leader lease longer than the 1m maximum"

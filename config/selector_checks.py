@@ -39,7 +39,7 @@ def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds)
         yield f"monkey {section.name} does not support targets of kind {kind!r}", suggest_or_list(kind, possible)
     for fault, own in of_faults.items():
         if selected and not unknown and not {*own} & {*selected}:
-            yield f"fault {fault} supports none of the listed kinds", f"add {' or '.join(own)}"
+            yield f"fault {fault} supports none of the listed target kinds", f"add {' or '.join(own)}"
 
 
 def check_selectors(loaded: LoadedConfig, entries: Mapping[str, ConfiguredMonkey], kinds: FaultKinds) -> None:

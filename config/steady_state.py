@@ -120,6 +120,6 @@ class SteadyStateSection(ProbeSection):
         if self.rate == 1:
             yield (
                 "rate",
-                "1 request per second is too few: the probe needs 3 failed requests within 2 s to detect a failure",
+                "a rate of 1 per second is too low, because detecting an outage takes 3 failed requests within 2 s",
                 "use at least 2, or 0 to disable high-rate probing",
             )

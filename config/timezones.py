@@ -24,7 +24,7 @@ NOWHERE = {
 def _check_zone(value: str) -> str:
     instead = NOWHERE.get(value.partition("/")[0])
     if instead:
-        raise _error(f"{value!r} is not a geographic time zone, but {instead}", _most_similar(value.partition("/")[2]))
+        raise _error(f"{value!r} is {instead}, not a geographic time zone", _most_similar(value.partition("/")[2]))
     try:
         ZoneInfo(value)
     except (ZoneInfoNotFoundError, ValueError, OSError) as error:

@@ -160,7 +160,7 @@ def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
     if opened and "expected ','" in problem:
         fix = f"add a comma, or close the bracket opened on line {opened.line + 1}"
     if any(map(_INVISIBLE.search, text.splitlines()[max(0, line - 2) : line])):
-        fix = "retype this line and the one above, because one of them contains an invisible character"
+        fix = "this line or the previous one contains an invisible character, so retype both"
     return _error(path, line, f"invalid YAML: {problem}", fix)
 
 
@@ -173,7 +173,12 @@ class _Reader:
     def read(self, node: yaml.Node, where: str = "") -> None:
         self.lines[where] = node.start_mark.line + 1
         if id(node) in self.seen:
-            self._refuse(node, where, "aliases (&name, *name) are not supported", "write the value out in full")
+            self._refuse(
+                node,
+                where,
+                "aliases (&name, *name) are not supported",
+                "replace each alias with the value that it refers to",
+            )
             return
         self.seen.add(id(node))
         if isinstance(node, yaml.ScalarNode):

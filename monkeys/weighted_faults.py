@@ -32,7 +32,7 @@ def parse_faults(value: object) -> tuple[WeightedFault, ...]:
         ValueError: the list is invalid; the message gives the key, its value and the allowed values.
     """
     if not isinstance(value, Sequence) or isinstance(value, str) or not value:
-        raise ValueError(f"faults: {value!r} is not a list of {_ITEM}")
+        raise ValueError(f"faults: must be a non-empty list of {_ITEM}, not {value!r}")
     return tuple(_parse_item(f"faults[{index}]", item) for index, item in enumerate(value))
 
 

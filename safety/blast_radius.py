@@ -20,7 +20,7 @@ LISTED = 3
 """The maximum number of workloads listed in a denial message; the rest are only counted."""
 
 ALL_OPT_IN = Fix("other", "ask the owners of these workloads to opt in, or choose another target")
-CHOOSE_ANOTHER = Fix("other", "choose another target: this one affects pods in a protected namespace")
+CHOOSE_ANOTHER = Fix("other", "choose another target: a fault on this one would affect pods in a protected namespace")
 
 
 class BlastRadiusGuard(Value):
@@ -47,7 +47,7 @@ class BlastRadiusGuard(Value):
         harmed = [other for other in scene.blast_radius if is_harmed(other)]
         if not harmed:
             unaffected = (
-                f" (ignoring {len(scene.blast_radius)} DaemonSet, static or finished pods)"
+                f" (ignoring {counted(len(scene.blast_radius), 'DaemonSet, static or finished pod')})"
                 if scene.blast_radius
                 else ""
             )

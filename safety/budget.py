@@ -22,7 +22,7 @@ from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 HOUR = timedelta(hours=1)
 
 LATE_START = timedelta(seconds=30)
-"""The tolerance for rate limits and cooldowns: a fault is allowed if at most this much of the wait remains.
+"""The maximum tolerance for rate limits and cooldowns, that is, how early a fault may start. See ``late_start``.
 
 Faults start slightly after their scheduled time, so two hourly faults can be just under an hour apart. Without this
 tolerance, `cooldown: 1h` would deny every other run of a monkey with `every: 1h`.
@@ -356,7 +356,7 @@ class BudgetCounter(Value):
             return
         refusals = [refusal for group in sorted(groups) for refusal in self._refuse(group, groups[group], percent)]
         reasons = [refusal.reason for refusal in refusals]
-        text = join_first(reasons, LISTED, "; ") or f"the fault stops at most {percent}% of each affected group"
+        text = join_first(reasons, LISTED, "; ") or f"each affected group stays within the limit of {percent}%"
         count = self._result("max_percent", text, room=not refusals)
         yield count._replace(fix=join_fixes([refusal.fix for refusal in refusals]))
 
@@ -493,7 +493,7 @@ def _why_no_share_on_aws(scene: Scene, percent: int) -> str:
     is_group = target.kind != "instance" and target.group.endswith(f"/{target.name}")
     stops_others = scene.group_health is not None and not _stops_own_members(scene)
     stops_nobody = is_group and scene.health is None and scene.group_health is None
-    return f"the fault causes no loss of capacity {in_place(target)}" if stops_others or stops_nobody else ""
+    return f"the fault does not stop any resources {in_place(target)}" if stops_others or stops_nobody else ""
 
 
 def _has_group(target: Target) -> bool:

@@ -102,8 +102,8 @@ def check_standby(target: Target) -> Problem | None:
     modify = "rds modify-db-instance --db-instance-identifier"
     if waiting:  # --apply-immediately would also apply the pending changes, which may need a restart
         advice = (
-            "enable Multi-AZ in the next maintenance window, because doing so now would also apply the pending "
-            f"changes to {', '.join(waiting)}"
+            "enable Multi-AZ in the next maintenance window, because enabling it immediately would also apply the "
+            f"pending changes to {', '.join(waiting)}"
         )
         return Problem(f"{found}; {advice}", _command(target, modify, "--multi-az"))
     return Problem(f"{found}; enable Multi-AZ", _command(target, modify, "--multi-az --apply-immediately"))
@@ -127,10 +127,10 @@ class ExpectedInstance(Value):
         age = target.facts.get("ageDays")
         if not self.max_age or not isinstance(age, int) or age <= self.max_age:
             return None
-        found = f"the instance was launched {age} days ago, which exceeds the maximum age of {self.max_age} days"
+        found = f"the instance was launched {age} days ago and exceeds the maximum age of {self.max_age} days"
         group = target.labels.get(MEMBER)
         if not group:
-            return Problem(f"{found}; replace it with a new one")
+            return Problem(f"{found}; replace the instance")
         # Launch the replacement first; otherwise a single-instance group would briefly have none.
         healthy = "--preferences MinHealthyPercentage=100,MaxHealthyPercentage=110"
         refresh = f"autoscaling start-instance-refresh --auto-scaling-group-name {{}} {healthy} --region {{}}"
@@ -285,8 +285,8 @@ def check_template_targets(target: Target) -> Problem | None:
     if not names or "enabled" not in (target.labels.get(OPT_IN), target.labels.get(f"{OPT_IN}.fis")):
         return None
     return Problem(
-        f"the template's target {', '.join(map(maybe_quoted, names))} could select resources that did not opt in; "
-        f"add {OPT_IN}=enabled to its resourceTags, or use resourceArns"
+        f"the template could select resources that did not opt in (targets: {', '.join(map(maybe_quoted, names))}); "
+        f"add {OPT_IN}=enabled to each target's resourceTags, or use resourceArns"
     )
 
 

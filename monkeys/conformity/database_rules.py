@@ -28,8 +28,8 @@ def check_parameters(target: Target) -> Problem | None:
     if not waiting:
         return None
     return Problem(
-        f"parameter changes are pending a reboot of {', '.join(waiting)}, so a failover may apply them unexpectedly; "
-        "reboot at a convenient time, or roll back the changes"
+        f"pending parameter changes require a reboot of {', '.join(waiting)}, so a failover may apply them "
+        "unexpectedly; reboot at a convenient time, or roll back the changes"
     )
 
 

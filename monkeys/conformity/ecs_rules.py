@@ -18,7 +18,7 @@ def check_tasks(target: Target) -> Problem | None:
     if isinstance(most, int) and most < 200:  # this may be deliberate, to prevent two tasks from running at once
         return Problem(
             f"{found}; run at least 2 tasks if the application supports that "
-            "(maximumPercent is below 200, which suggests that only one task should run at a time)"
+            "(maximumPercent is below 200, so the service may be limited to one task on purpose)"
         )
     cluster, _, name = target.name.partition("/")
     update = "ecs update-service --cluster {} --service {} --desired-count 2 --region {}"

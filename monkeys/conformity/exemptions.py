@@ -142,7 +142,7 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
     if unknown := next((name for name in entry if name not in KEYS), None):
         raise ParameterError(f"{key}.{unknown}", "unknown key", suggest_or_list(str(unknown), KEYS))
     if not entry.get("rule"):
-        raise ParameterError(f"{key}.rule", "the rule is missing", "name the rule to exempt from, such as replicas")
+        raise ParameterError(f"{key}.rule", "the rule is missing", "specify the rule that the exemption applies to")
     if entry["rule"] not in rules:
         raise ParameterError(f"{key}.rule", f"unknown rule {entry.get('rule')}", _closest(entry.get("rule"), rules))
     if not str(entry.get("reason") or "").strip():
@@ -150,7 +150,9 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
     targets = entry.get("targets", ["*"])
     if not isinstance(targets, list | tuple) or not targets or not all(isinstance(name, str) for name in targets):
         raise ParameterError(
-            f"{key}.targets", f"{targets!r} is not a list of names", "use a list such as [shop/web, batch-*]"
+            f"{key}.targets",
+            f"must be a non-empty list of names, not {targets!r}",
+            "use a list such as [shop/web, batch-*]",
         )
     try:
         until = date.fromisoformat(str(entry.get("until")))

@@ -137,7 +137,10 @@ def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
     if called := _IN_FAMILY.match(text, start):
         family = sorted({known for known in NAMES if known.startswith(f"{called[1]}.")})
         if called[0] in family:
-            return f"{called[0]} does not accept these arguments", "to pass more than two numbers, use a list"
+            return (
+                f"{called[0]} does not accept these arguments",
+                "check the argument types; to compare more than two numbers, use a list",
+            )
         return f"unknown function {called[0]}", f"available: {', '.join(family)}"
     if name in NAMES and text.startswith("(", start + len(name)):
         is_method = text.endswith(".", 0, start)

@@ -87,7 +87,9 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         clean = next((fault for fault in history.faults if fault.outcome == "clean"), None)
         if clean and clean.days < untested_days:
             return None
-        last = f"last passed: {describe_fault(clean)}" if clean else f"no pass on record in {HISTORY_DAYS} days"
+        last = (
+            f"last passed: {describe_fault(clean)}" if clean else f"no passing test in the {HISTORY_DAYS}-day history"
+        )
         return Problem(
             f"the workload has opted in to faults, but has not passed a test in {untested_days} days ({last}); "
             "inject a fault to test the workload",
@@ -105,7 +107,7 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         rule(
             "slower",
             "warning",
-            "The workload recovers more slowly than before, which is an early sign of trouble.",
+            "The workload takes longer to recover from faults than it used to.",
             check_slower,
         ),
         rule(

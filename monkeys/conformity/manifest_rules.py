@@ -54,7 +54,7 @@ def check_readiness(target: Target) -> Problem | None:
     where = "these containers" if len(without) > 1 else "this container"
     found = f"no readiness probe on container{'s' * (len(without) > 1)} {', '.join(map(_name, without))}"
     if services == []:
-        why = "no Service sends requests to the pods, so a probe only helps with rollouts and drains"
+        why = "no Service sends requests to the pods, so readiness affects only rollouts and drains"
         return Problem(f"{found}; {why}; set readinessProbe on {where} if startup is slow", "", parts, "info")
     probes = [
         {"name": _name(container), "readinessProbe": {"tcpSocket": {"port": port}}}
@@ -120,7 +120,7 @@ def check_requests(target: Target) -> Problem | None:
         return Problem(detail, parts=parts)
     problem = change_pods(target, detail, {"containers": requests}, parts)
     if problem.remedy and not all(container.get("readinessProbe") for container in _containers(target.facts)):
-        return Problem(f"{problem.detail}, so add readiness probes first", parts=parts)
+        return Problem(f"{problem.detail}, so add readiness probes first to avoid downtime", parts=parts)
     return problem
 
 

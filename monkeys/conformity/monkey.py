@@ -47,7 +47,7 @@ class ConformityMonkey:
 
     - ``simian-army/opt-out`` with any value but ``false``, at any of these levels, skips the workload.
     - ``simian-army/conformity: disabled`` skips the workload, and ``simian-army/conformity.<rule>: disabled`` skips one
-      rule. If several levels set these labels, the level closest to the pod takes precedence.
+      rule. If several levels set these labels, only the level closest to the pod counts.
 
     If labels cannot be read, the rules still apply, because reporting a finding is harmless.
 
@@ -82,7 +82,9 @@ class ConformityMonkey:
         known = [rule.name for rule in available]
         selected = known if rules is None else rules
         if not isinstance(selected, list | tuple) or not selected:
-            raise ValueError(f"rules: {rules!r} is not a list of rule names; available: {', '.join(known)}")
+            raise ValueError(
+                f"rules: must be a non-empty list of rule names, not {rules!r}; available: {', '.join(known)}"
+            )
         if unknown := [name for name in selected if name not in known]:
             raise ValueError(f"rules: {unknown[0]!r} is not one of {', '.join(known)}")
         own = rules_of_configuration(validations, known)

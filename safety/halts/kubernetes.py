@@ -72,7 +72,9 @@ class NamespaceSource(Value):
 
     def clear(self, halt: Halt, reason: str) -> None:
         del reason
-        raise Refused(f"namespace {halt.scope} is halted by an annotation; ask the namespace's owners to remove it")
+        raise Refused(
+            f"namespace {halt.scope} is halted by an annotation; ask the namespace's owners to remove the annotation"
+        )
 
     def command(self, scope: str) -> str:
         return kubectl("annotate namespace {} simian-army/halt-", scope)

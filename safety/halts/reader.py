@@ -159,7 +159,7 @@ class HaltReader(Struct):
                 self.clock.wait(reading.done, deadline - self.clock.monotonic())
 
     def _unknown_halt(self, source: HaltSource, why: str, scopes: frozenset[str]) -> Halt:
-        reason = f"{source.where} cannot be read, so a halt is assumed: {why}"
+        reason = f"{source.where} cannot be read, so faults are halted as a precaution: {why}"
         place = ", ".join(sorted(scopes)) if source.platform else ""
         return Halt("nobody", reason, self.clock.now(), source.name, place, f"`{source.command(place)}`", doubt=True)
 
@@ -191,10 +191,10 @@ def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:
 
 
 class TimeLeft(Struct):
-    """A callable that returns how many more seconds this process is allowed to modify cluster or cloud resources.
+    """A callable that returns how many more seconds this process may spend on new changes to the cluster.
 
-    Platforms call it during changes that take several API requests. The result is the time left on the leader lease, or
-    zero during a halt, a shutdown or a blackout.
+    The Kubernetes platform calls it during changes that take several API requests, such as bulk evictions. The result
+    is the time left on the leader lease, or zero during a halt, a shutdown or a blackout.
 
     ``halts`` is assigned after construction, because the platforms are created before the halt reader.
     """
