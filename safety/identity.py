@@ -65,7 +65,7 @@ class IdentityGuard(Value):
             reason = f"the API server is {identity.endpoint}, but {key} is {server}"
             return self._denied(reason, Fix("setting", f"connect to {server}, or correct {key}", key))
         if scene.dry_run:  # a dry run changes nothing, so any ID or region is acceptable
-            return Verdict(self.name, allowed=True, reason=f"not checked in a dry run; connected to {identity.id}")
+            return Verdict(self.name, allowed=True, reason=f"connected to {identity.id} (a dry run accepts any ID)")
         return self._check_region(scene.fault.target) or self._check_id(identity, platform)
 
     def _check_region(self, target: Target) -> Verdict | None:

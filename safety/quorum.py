@@ -18,7 +18,7 @@ from simian_army.core.protocols import Scene
 from simian_army.core.reasons import Code
 from simian_army.core.resilience import TEST_POD
 from simian_army.core.targets import STAYS_UP, is_harmed, is_whole_group
-from simian_army.core.text import counted, join_first
+from simian_army.core.text import join_first
 from simian_army.core.values import Value, replace
 from simian_army.core.workload_facts import MemberCount
 
@@ -194,9 +194,7 @@ class QuorumGuard(Value):
                 refusals.append(Refusal(spared, SPARED))
         for group, members in sorted(going.items()):
             refusals += self._check_group(scene, group, frozenset(members))
-        return self._verdict(
-            f"{counted(len(going), 'affected workload')} would still have enough ready replicas", refusals
-        )
+        return self._verdict(f"no workload would be left with too few ready replicas ({len(going)} affected)", refusals)
 
     def _check_group(self, scene: Scene, group: str, members: frozenset[str]) -> list[Refusal]:
         health = (scene.group_health or {}).get(group)
@@ -209,7 +207,7 @@ class QuorumGuard(Value):
         return self._refusals(_Group.of(scene.fault.target, group), count)
 
     def _open_faults(self, scene: Scene, group: str) -> frozenset[str]:
-        """Return the IDs of the pods or instances in ``group`` that are down because an active fault targets them.
+        """Return the IDs of the pods or instances in ``group`` that an active fault has stopped or will stop.
 
         A fault of an unknown kind is assumed to stop its target. Faults that stop pods only indirectly, such as a node
         drain, are ignored.

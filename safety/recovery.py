@@ -41,10 +41,10 @@ class RecoveryGuard(Value):
         groups = {target.group or target.id for target in harmed}
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
-            reason = f"only other workloads are blocked by failed runs ({len(bad_runs)} not analysed yet)"
+            reason = f"not applicable: all failures that await analysis ({len(bad_runs)}) are in other workloads"
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
-        next_step = "To allow faults again, you need to check that the workload is healthy and record the cause"
+        next_step = "To allow faults again, check that the workload is healthy and record the cause"
         reason = f"{_describe_runs(stopping)}. {next_step}"
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 

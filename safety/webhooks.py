@@ -43,7 +43,7 @@ class WebhooksGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny the fault if it would directly or indirectly harm a pod that serves a webhook or an aggregated API."""
         if self.port is None or scene.fault.target.platform != "kubernetes":
-            reason = "not applicable: the target is not in Kubernetes, or the lookup of webhook Services is disabled"
+            reason = "not applicable: the target is not in Kubernetes, or safety.protect_webhooks is off"
             return Verdict(self.name, allowed=True, reason=reason)
         try:
             services = self.port.services()

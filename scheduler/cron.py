@@ -42,7 +42,7 @@ class Cron(Value):
         fields = SHORT_FORMS.get(typed(text).lower(), typed(text)).split()
         if len(fields) != 5:
             raise ValueError(
-                f"{quoted(text)} has {len(fields)} fields, but 5 are required: minute hour day month weekday"
+                f"{quoted(text)} must have 5 fields (minute hour day month weekday), but has {len(fields)}"
             )
         if fields[2] != "*" and fields[4] != "*":
             raise ValueError(

@@ -77,7 +77,7 @@ def _list(alarms: Sequence[Alarm]) -> str:
 
 
 class CloudWatchMetricProbe(Value):
-    """A probe that checks that a CloudWatch metric is between ``least`` and ``most``. Either bound may be None.
+    """A probe that checks that a CloudWatch metric is between ``least`` and ``most``. None means no bound.
 
     ``scopes`` holds the ``ACCOUNT/REGION`` patterns that determine where the metric is read.
 

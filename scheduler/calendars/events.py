@@ -21,7 +21,7 @@ from simian_army.core.values import Value
 
 MAX_EVENTS = 5000
 MAX_REPETITIONS = 1_000_000
-"""The maximum number of times that a calendar's events may recur in total, counted until a year from now.
+"""The maximum number of times that a calendar's events may recur in total, counted to the end of the current year.
 
 A calendar with more recurrences is rejected, because expanding them would take several seconds.
 """
@@ -131,7 +131,7 @@ class CalendarEvents(Value):
         try:
             occurrences = self._occurrences(month_start - ZONE_MARGIN, month_end + ZONE_MARGIN)
         except Exception as error:  # the libraries raise many exception types for an invalid file
-            raise CalendarError(f"cannot expand the events in {month_start:%B %Y}: {_describe(error)}") from error
+            raise CalendarError(f"cannot list the events in {month_start:%B %Y}: {_describe(error)}") from error
         for occurrence in occurrences:
             start, end = _to_utc(occurrence.start, zone), _to_utc(occurrence.end, zone)
             if start == end:  # no duration is given, so cover the rest of the local day
@@ -256,12 +256,12 @@ def _check_zone(name: str, value: Any) -> None:
     moments = [getattr(item, "dt", None) for item in getattr(value, "dts", [value])]
     if zone and any(isinstance(moment, datetime) and moment.tzinfo is None for moment in moments):
         raise ValueError(
-            f"{name} has the time zone {str(zone)[:MAX_TEXT]!r}, which is unknown and not defined in the calendar"
+            f"{name} has an unknown time zone {str(zone)[:MAX_TEXT]!r}: use an IANA name, or add a VTIMEZONE"
         )
 
 
 def _count_repetitions(event: Any, now: datetime) -> int:
-    """Estimate an upper bound on how often the event recurs, counting until a year after ``now``."""
+    """Estimate an upper bound on how often the event recurs, counting to the end of the current year."""
     return sum(_count_steps(rule, event["DTSTART"].dt, now) for rule in _as_list(event.get("RRULE")))
 
 

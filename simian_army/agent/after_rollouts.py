@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from simian_army.agent.agent import Agent
 
 MAX_AGE = 5.0
-"""Seconds for which the list of workload revisions is reused. All tasks that watch rollouts share this cache."""
+"""Seconds for which this task reuses the last list of workload revisions, even one that the immune system read."""
 
 CONTROLLER_DELAY = timedelta(minutes=1)
-"""A revision that appears this soon after a fault begins or ends is assumed to have been caused by that fault."""
+"""A revision that appears this soon after a fault on its workload begins or ends is attributed to that fault."""
 
 LONGEST_ROLLOUT = timedelta(hours=1)
 """The longest time that a rollout is assumed to take.

@@ -201,7 +201,7 @@ class Announcer(Struct):
     def _record(self) -> None:
         """Record in the ledger which announcements have been sent.
 
-        Until its announcement is recorded there, a fault cannot be injected.
+        An announced run injects only the faults whose announcements are recorded there.
         """
         if self._told:
             self._context.ledger.append(*(replace(event, run="") for event in self._told))

@@ -40,7 +40,7 @@ class ForgottenLedger(Value):
 
     def __str__(self) -> str:
         if not self.place.startswith(SQLITE):
-            return f"this ledger is empty, but {self.place} shows that another ledger was used before"
+            return f"the configured ledger is empty, but the file {self.place} was left by a previous ledger"
         return (
             f"the previous ledger, {self.place}, has {' and '.join(self.in_force) or 'events'} that the "
             "current ledger lacks"
@@ -89,7 +89,7 @@ def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
 
 
 def refuse_to_forget(context: Context) -> None:
-    """Prevent a switch to a new, empty ledger while the previous one has state that still matters, such as a halt.
+    """Refuse to inject faults if the ledger is empty and the previous one still has active state, such as a halt.
 
     If the previous ledger contains only history, log a warning instead.
 

@@ -96,7 +96,7 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
             yield Evidence(holds=False, detail=f"the judge for {name}: {count}; {problems[0]}")
         elif found:
             checked = f"can compare affected and unaffected replicas (workloads checked: {len(found)})"
-            yield Evidence(holds=True, detail=f"the judge for {name}: {checked}")
+            yield Evidence(holds=True, detail=f"the judge for {name} {checked}")
 
 
 def _scenes(context: EngineContext, entry: ConfiguredMonkey) -> Iterator[Scene]:

@@ -57,7 +57,7 @@ def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:
         said.append(
             _note(
                 f"immune: the label {OPT_IN}=enabled is missing on {_names(without)}, "
-                "so failed rollouts there are reported but not rolled back"
+                "so a failed rollout will be reported but not rolled back"
             )
         )
     return said, watched
@@ -70,8 +70,8 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
         return "a failing rollout is only reported: set `immune.rollback` or `immune.hook` to roll it back"
     what = f"passed to {hook}"
     if responder.rollback:
-        what = f"rolled back, or {what if hook else 'reported'} if a GitOps tool manages the workload"
-    untried = " (this check does not call the hook, because that would start a pipeline)" if hook else ""
+        what = f"rolled back (or {what if hook else 'only reported'} if a GitOps tool manages the workload)"
+    untried = "; this check does not call the hook, because that would start a pipeline" if hook else ""
     return (
         f"a dry run only reports which rollouts would be {what}"
         if is_dry_run
@@ -102,8 +102,7 @@ def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequ
     for answer in steady_state.measure(own[:1]):
         if answer.sample.fine is False and not answer.tolerated:
             yield _note(
-                f"{key}: a steady-state probe is already failing, so a failure could not be attributed to a rollout "
-                f"({answer.detail})"
+                f"{key}: a steady-state probe is already failing, so it cannot detect a bad rollout ({answer.detail})"
             )
         else:
             yield Evidence(holds=answer.sample.fine is not None, detail=f"{key}: {answer.detail}")

@@ -115,7 +115,7 @@ def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment:
             _skip_steps(cluster, rollout, target, template)
         except SimianError as error:
             problems.append(
-                f"the Rollout's steps could not be skipped and may run again unless you fully promote it: {error}"
+                f"the Rollout's steps could not be skipped and may run again ({error}): fully promote the Rollout"
             )
         # Do this last: right after the patch, the controller writes so often that our update would conflict.
         problems.append(give_back_fields(cluster, target, deployment or found))

@@ -57,4 +57,4 @@ class Hook(Value):
             if delay is None or self.server.clock.wait(self.stopping, delay):
                 break
         result = f"cannot confirm that {self} accepted the request" if is_unknown else f"{self} rejected the request"
-        return f"{result} ({answer}{f'; {tries} attempts' if tries > 1 else ''}): make sure that the rollout is undone"
+        return f"{result} ({answer}{f'; {tries} attempts' if tries > 1 else ''}): roll back manually if necessary"

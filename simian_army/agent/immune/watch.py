@@ -113,9 +113,9 @@ class Watch(Struct):
             conclusion = self.record.conclude(unfinished or self.unfinished())
             if conclusion.result == "broken":
                 why = (
-                    "no new pod served traffic"
+                    "a probe failed, but no new pod served traffic"
                     if self.is_broken()
-                    else f"fewer than {BAD_IN_A_ROW} consecutive failures"
+                    else f"a probe failed, but fewer than {BAD_IN_A_ROW} times in a row"
                 )
                 reason = f"{why}: {conclusion.reason}"
                 conclusion = replace(conclusion, result="inconclusive", reason=reason)
