@@ -200,8 +200,8 @@ def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
     ]
     if left := len(workloads) - len(lines):
         lines.append(
-            f"to exclude {f'the remaining {left}' if lines else 'a workload'} from faults on the day of the run, "
-            f"set the annotation {SPARE_ON}."
+            f"to exclude {f'any other workload ({left} not shown)' if lines else 'a workload'} from faults "
+            f"on the day of the run, set the annotation {SPARE_ON}."
         )
     return "\n".join(lines)
 

@@ -44,7 +44,7 @@ class MetricReader(Value):
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]
         if len(clients) != 1:
             raise PlatformError(
-                f"{len(clients)} regions match {', '.join(scopes)}, but exactly one must; specify the metric's region"
+                f"{len(clients)} regions match {', '.join(scopes)} (expected exactly one); specify the metric's region"
             )
         dimensions = [{"Name": name, "Value": value} for name, value in metric.dimensions.items()]
         stat = {

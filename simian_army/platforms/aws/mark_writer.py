@@ -19,7 +19,7 @@ from simian_army.platforms.aws.groups import Arn
 from simian_army.platforms.aws.resources import RESOURCES
 
 MAX_READS = 5
-"""The maximum number of attempts to read back a fault's new marker tags. AWS tags are eventually consistent."""
+"""The maximum number of attempts to read back a fault's new mark. AWS tags are eventually consistent."""
 
 PAUSE = 0.4
 """The delay between attempts to read back a fault's newly written tags, in seconds."""
@@ -98,12 +98,12 @@ class Tagger(Value):
         except (Refused, Forbidden) as error:
             # A refusal would not be followed by a revert, so the mark would be left behind.
             raise Unknown(
-                f"{self.target}: the fault's marker tags were written, but could not be verified or removed: {error}"
+                f"{self.target}: the fault's mark was written, but could not be verified or removed: {error}"
             ) from error
         if conflict is not None:
             raise Refused(
-                f"{self.target}: the tags written to record this fault did not appear, or conflict with another fault "
-                f"(found {conflict}), so no fault was injected"
+                f"{self.target}: expected only this fault's mark in the resource's tags, but found {conflict}, "
+                "so no fault was injected"
             )
 
     def take(self, mark: Mark, present: Mapping[str, str] | None = None) -> None:

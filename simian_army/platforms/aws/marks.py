@@ -32,7 +32,7 @@ def to_tags(mark: Mark) -> dict[str, str]:
     pieces = [text[start : start + _MAX_VALUE] for start in range(0, len(text), _MAX_VALUE)]
     keys = [f"{marks.ANNOTATION}.{mark.fleet}.{number}" for number in range(1, len(pieces) + 1)]
     if len(pieces) > MAX_TAGS or len(keys[-1]) > _MAX_KEY:
-        raise Refused(f"{mark.kind}: the fault's revert data ({len(text)} characters) does not fit in {MAX_TAGS} tags")
+        raise Refused(f"{mark.kind}: the fault's mark ({len(text)} characters) does not fit in {MAX_TAGS} tags")
     return {**dict(zip(keys, pieces, strict=True)), marks.LABEL: "true"}
 
 

@@ -290,7 +290,7 @@ class Aws(Value):
         return StartSchedule(region_client, arn, target.id, self.settings.scheduler_role)
 
     def _shifted(self, failed: list[PlatformError]) -> list[tuple[Target, Mark | None]]:
-        """Find the active zonal shifts that this fleet started, and return ``(target, mark)`` for each one.
+        """Find the active zonal shifts that name this fleet, and return ``(target, mark)`` for each one.
 
         The mark is the fault's record in the shift's comment. Errors are appended to ``failed`` instead of being
         raised. The search is skipped if no configured fault uses zonal shifts.

@@ -91,7 +91,7 @@ def active_shifts(region: AwsRegion) -> list[Shift]:
 
 
 def marked_by_shifts(region_client: RegionClient) -> Iterator[tuple[Target, Mark | None]]:
-    """Yield ``(target, mark)`` for each active zonal shift that this fleet started.
+    """Yield ``(target, mark)`` for each active zonal shift whose comment names this fleet.
 
     The mark is the fault's signed record in the shift's comment, or None if the signature is invalid.
 

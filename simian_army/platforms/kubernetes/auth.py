@@ -49,7 +49,7 @@ def login(settings: ClusterSettings) -> Session:
             return open_session(service_account_access(_SERVICE_ACCOUNT, os.environ))
         except (OSError, ValueError) as error:
             raise _mistake(
-                f"the `in-cluster` context cannot be used: {error}", "run in a pod, or use another context"
+                f"the `in-cluster` context cannot be used: {error}", "use a kubeconfig context outside a pod"
             ) from error
     path = os.environ.get("KUBECONFIG") or "~/.kube/config"
     files = [file for name in path.split(os.pathsep) if name and (file := Path(name).expanduser()).exists()]
@@ -145,7 +145,7 @@ def _token_file(path: Path) -> Callable[[], str]:
         try:
             token = path.read_text().strip()
         except OSError as error:
-            raise PlatformError(f"kubernetes: the token cannot be read: {error}") from error
+            raise PlatformError(f"kubernetes: cannot read the token file: {error}") from error
         if not token:
             raise PlatformError(f"kubernetes: the token file {path} is empty")
         return f"Bearer {token}"

@@ -18,7 +18,10 @@ AT_ONCE = 8
 """The maximum number of concurrent evictions."""
 
 PATCHES_AT_ONCE = 32
-"""The maximum number of concurrent patches. Reverting 1,000 faults was 40% faster with 32 than with 8."""
+"""The maximum number of concurrent patches.
+
+On a real API server, reverting 1,000 faults was 40% faster with 32 than with 8.
+"""
 
 SENDING = 10.0
 """The time limit for sending a batch of patches, in seconds. Unsent patches are left for the caller's next attempt."""

@@ -193,7 +193,7 @@ class KubernetesClient:
         except OSError as error:
             raise self._no_answer(call, error) from error
         except ValueError:  # the error message and traceback would contain the token
-            problem = "not sent, because this context's credentials contain characters not allowed in a header"
+            problem = "not sent, because this context's credentials contain invalid HTTP header characters"
             raise PlatformError(f"{self.host}: {call}: {problem}") from None
 
     def _read_whole(self, response: HTTPResponse, deadline: float, started: Started | None) -> bytes:

@@ -229,7 +229,7 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
     allowed, healthy, needed = counts
     detail = f"{name}: {allowed} disruptions allowed, {healthy} healthy, {needed} needed"
     if not workload.ready and _allows_unready_eviction(budget, healthy, needed):
-        return Floor(name, max(allowed, 1), f"{detail}, but a pod that is not ready may be evicted")
+        return Floor(name, max(allowed, 1), f"{detail}, but this pod can be evicted because it is not ready")
     generation, observed = at(budget, "metadata.generation") or 0, at(budget, "status.observedGeneration") or 0
     if observed < generation:
         return Floor(name, 0, f"{name}: the status is out of date (generation {generation}, observed {observed})")

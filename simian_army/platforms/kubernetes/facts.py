@@ -32,7 +32,7 @@ TEMPLATES = {"cronjob": "spec.jobTemplate.spec.template"}
 
 
 def facts_of(kind: str, obj: Json) -> dict[str, Any]:
-    """Return an object's ``Target.facts``: its ``resourceVersion``, plus the following keys for each kind.
+    """Return a full object's ``Target.facts``: its ``resourceVersion``, plus the following keys for each kind.
 
     - pod: ``phase``, ``node``, ``ready``, ``terminating``, ``mirror``.
     - node: ``unschedulable``, ``ready``.

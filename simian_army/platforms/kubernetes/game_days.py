@@ -69,8 +69,8 @@ class GameDayObjects(Value):
     def list(self, most: int) -> Listing:
         """List the GameDay objects, normally returning no more than ``most`` per namespace.
 
-        New or edited GameDays, whose status is missing or out of date, may exceed that limit, up to a total of ``2 *
-        most`` per namespace.
+        New or edited GameDays, whose status is missing or out of date, may exceed that limit, up to a total of
+        ``2 * most`` per namespace.
         """
         scopes, counts, kept = Scopes((self.namespaces,)), Counter[str](), Counter[str]()
         seen, errors = set[str](), list[str]()

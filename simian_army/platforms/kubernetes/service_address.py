@@ -68,7 +68,9 @@ def address_of(workload: Json, services: Iterable[Json]) -> ServiceAddress | Rea
         if (ip := _cluster_ip(service)) and (port := next(_ports(service), None)):
             path = annotated_path(workload, service)
             if path and not is_path(path):
-                return Reason(Code.INVALID_PATH, f"the annotation {REQUEST} must be a URL path, such as /products")
+                return Reason(
+                    Code.INVALID_PATH, f"the annotation {REQUEST} must be a URL path with no query, such as /products"
+                )
             return ServiceAddress(f"{at(service, 'metadata.namespace')}/{_name(service)}", ip, port, path)
     return Reason(Code.NO_SERVICE, "no Service with a cluster IP and a TCP port selects the workload's pods")
 

@@ -27,7 +27,7 @@ def check_exposure(server: ProxyServer) -> Iterator[Evidence]:
     """Warn if the toxiproxy API, which has no authentication, is not on a loopback address."""
     if is_loopback(server.endpoint):
         return
-    risk = "its API has no authentication, so any client can modify any proxy; allow access only from the agent"
+    risk = "toxiproxy has no authentication, so any client can modify any proxy; allow access only from the agent"
     yield Evidence(holds=True, detail=f"warning: {server.endpoint} is not a loopback address, and {risk}")
 
 

@@ -196,8 +196,8 @@ class ProxyServer:
 
     def _must_be_addressable(self, name: str) -> None:
         if not is_addressable(name):
-            hint = "avoid slashes and control characters"
-            raise PlatformError(f"{self.endpoint}: the proxy {name!r} has a name that cannot be used in a URL; {hint}")
+            hint = "recreate the proxy without slashes or control characters in its name"
+            raise PlatformError(f"{self.endpoint}: the proxy name {name!r} cannot be used in a URL; {hint}")
 
     def _compare(self, name: str, proxy: Any, wanted: Mapping[str, Json]) -> None:
         """Verify that the server stored the toxics as they were sent, and raise ``Unknown`` if it did not."""

@@ -51,7 +51,7 @@ def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Tar
         template = Template.read(json.loads(text))
         return _Reach(finder, storage, finder.lists.region_client(account, region), template).all()
     except (KeyError, ValueError) as error:
-        raise PlatformError(f"aws: cannot read a resource in {scope}: {error}") from error
+        raise PlatformError(f"aws: cannot read the FIS template's targets in {scope}: {error}") from error
 
 
 class _Reach(Value):
