@@ -113,8 +113,9 @@ def measure(place: Place, count: int) -> None:
                 raise SystemExit(f"{place.title}: {left} marks remain")
             bare = measure_bare_client(place, server, fleet)
         goal = f"goal {GOAL:g} s: {'met' if recorded <= GOAL else 'MISSED'}" if count >= FAULTS else ""
+        reverted = "not measured" if undone is None else f"{undone:.2f} s"
         print(
-            f"{place.title:32} {count:6,} {undone:5.2f} s {recorded:5.2f} s {bare:7.2f} s {recorded / bare:5.2f} x"
+            f"{place.title:32} {count:6,} {reverted:>12} {recorded:5.2f} s {bare:7.2f} s {recorded / bare:5.2f} x"
             f" {memory:5.0f} MB  {goal}"
         )
 
@@ -123,8 +124,11 @@ def simian(*words: str) -> list[str]:
     return [str(Path(sys.executable).with_name("simian")), *words]
 
 
-def measure_halt(fleet: Fleet, server: Server, folder: Path) -> tuple[float, float]:
-    """Halt the fleet. Return the seconds until the last fault was undone, and until all reverts were recorded."""
+def measure_halt(fleet: Fleet, server: Server, folder: Path) -> tuple[float | None, float]:
+    """Halt the fleet. Return the seconds until the last fault was undone, and until all reverts were recorded.
+
+    The first value is None if the server does not report when it was last changed.
+    """
     ledger, count = fleet.context.ledger, len(fleet.targets)
     before, start = ledger.last_seq(), CLOCK.now()
     command = subprocess.Popen([*simian("halt"), "-c", str(folder / "simian.yaml")], stdout=subprocess.DEVNULL)
@@ -134,7 +138,7 @@ def measure_halt(fleet: Fleet, server: Server, folder: Path) -> tuple[float, flo
     if command.wait():
         raise SystemExit("simian halt failed")
     undone = server.last_write()
-    return (undone - start).total_seconds() if undone else recorded, recorded
+    return (undone - start).total_seconds() if undone else None, recorded
 
 
 def measure_bare_client(place: Place, server: Server, fleet: Fleet) -> float:
@@ -157,7 +161,9 @@ def main() -> None:
     parser.add_argument("places", nargs="*", choices=[[], *PLACES], help="measure only these; default: all embedded")
     parser.add_argument("--faults", type=int, help=f"default: {FAULTS:,}, or fewer where the server is slow")
     options = parser.parse_args()
-    print(f"{'active faults, halted together':32} faults  undone recorded   bare client, ratio   agent", flush=True)
+    print(
+        f"{'active faults, halted together':32} faults     reverted recorded   bare client, ratio   agent", flush=True
+    )
     for name in options.places or [name for name in PLACES if not name.startswith("real")]:
         measure(PLACES[name], options.faults or min(FAULTS, PLACES[name].most))
 
