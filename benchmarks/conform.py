@@ -5,7 +5,8 @@ from __future__ import annotations
 import statistics
 import sys
 
-from benchmarks.parts.process import run_process
+from benchmarks.parts.official_client import DEPLOYMENTS, PODS, measure_lists, print_comparison
+from benchmarks.parts.process import Cost, run_process
 from tools.cluster import world
 from tools.cluster.build import CannotBuildError, say
 from tools.cluster.fleet import Fleet, FleetOptions, fleet
@@ -14,8 +15,7 @@ from tools.cluster.plane import Cluster
 NAMESPACES, WORKLOADS = 10, 3000
 REPLICAS = (3, 3, 4)
 ROUNDS = 3
-SECONDS, MEGABYTES = 5.0, 250.0
-"""Limits for the whole command."""
+GOAL = Cost(seconds=5.0, megabytes=250.0)
 
 
 def create_workloads(cluster: Cluster) -> None:
@@ -40,11 +40,9 @@ def measure(by_hand: Fleet) -> int:
     """Print the results. Return 1 if a limit is exceeded."""
     costs = [run_process(by_hand.command("conform"), by_hand.environment).cost for _ in range(ROUNDS + 1)][1:]
     seconds, memory = statistics.median(cost.seconds for cost in costs), max(cost.megabytes for cost in costs)
-    result = "met" if seconds <= SECONDS and memory <= MEGABYTES else "EXCEEDED"
     print(f"{WORKLOADS} workloads, {sum(REPLICAS) * WORKLOADS // len(REPLICAS)} pods, real API server; {ROUNDS} rounds")
-    print(f"  simian conform  {seconds:.2f} s, {memory:.0f} MB")
-    print(f"  limits: {SECONDS:g} s and {MEGABYTES:.0f} MB: {result}")
-    return int(result != "met")
+    baseline = measure_lists(by_hand.environment, DEPLOYMENTS, PODS)
+    return print_comparison("simian conform", Cost(seconds, memory), baseline, GOAL, max_ratio=0.5)
 
 
 def main() -> int:

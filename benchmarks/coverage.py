@@ -12,7 +12,8 @@ from concurrent.futures import ProcessPoolExecutor
 from datetime import timedelta
 from pathlib import Path
 
-from benchmarks.parts.process import run_process
+from benchmarks.parts.official_client import DEPLOYMENTS, measure_lists, print_comparison
+from benchmarks.parts.process import Cost, run_process
 from simian_army.core.clock import SystemClock
 from simian_army.ledger.ledger import SqlLedger
 from tools.cluster import world
@@ -25,8 +26,7 @@ WORKLOADS, EVENTS = 4_000, 1_000_000
 RUNS, TEST_EVERY = 149_000, 7
 """Every seventh run is a resilience test of 11 events, and the others are evictions of 6."""
 ROUNDS = 5
-SECONDS, MEGABYTES = 3.0, 200.0
-"""Limits for the whole command."""
+GOAL = Cost(seconds=3.0, megabytes=200.0)
 
 
 def create_workloads(cluster: Cluster) -> None:
@@ -62,12 +62,9 @@ def measure(by_hand: Fleet, events: int) -> int:
     if tested != WORKLOADS or events < EVENTS:
         raise SystemExit(f"nothing was measured: {tested} workloads are tested, and the ledger has {events} events")
     seconds, memory = statistics.median(cost.seconds for cost in costs), max(cost.megabytes for cost in costs)
-    cpu = statistics.median(cost.cpu_seconds for cost in costs)
-    result = "met" if seconds <= SECONDS and memory <= MEGABYTES else "EXCEEDED"
     print(f"{WORKLOADS} workloads, {events} events, real API server; median of {ROUNDS} rounds")
-    print(f"  simian coverage  {seconds:.2f} s, {cpu:.2f} s of CPU time, {memory:.0f} MB")
-    print(f"  limits: {SECONDS:g} s and {MEGABYTES:.0f} MB: {result}")
-    return int(result != "met")
+    baseline = measure_lists(by_hand.environment, DEPLOYMENTS)
+    return print_comparison("simian coverage", Cost(seconds, memory), baseline, GOAL, max_ratio=1)
 
 
 def main() -> int:

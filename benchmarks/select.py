@@ -14,6 +14,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from benchmarks.parts import official_client
 from benchmarks.parts.process import Cost, run_process
 from tools.cluster import world
 from tools.cluster.build import CannotBuildError, say
@@ -29,10 +30,6 @@ CHAOSKUBE = os.environ.get("CHAOSKUBE", "")
 ROUNDS = 7
 NAMESPACES = [f"crowd-{number}" for number in range(1, 11)]
 REPLICAS = 100
-
-OFFICIAL_CLIENT = (
-    "from kubernetes import client, config; config.load_kube_config(); client.CoreV1Api().list_pod_for_all_namespaces()"
-)
 
 
 def add_pods(cluster: Cluster, first: int, last: int) -> None:
@@ -118,7 +115,7 @@ def measure_starts(cluster: Cluster, by_hand: Fleet) -> tuple[Cost, Cost]:
         if CHAOSKUBE:
             peer.append(measure_process(cluster, chaoskube(cluster, "1h"), by_hand.environment, stays=True))
     if not CHAOSKUBE:
-        return _median(once[1:]), run_process([sys.executable, "-c", OFFICIAL_CLIENT], by_hand.environment).cost
+        return _median(once[1:]), official_client.measure_lists(by_hand.environment, official_client.PODS)
     return _median(once[1:]), _median(peer[1:])
 
 
