@@ -25,7 +25,7 @@ from simian_army.recovery.ledger_warnings import LedgerWarning
 from simian_army.recovery.orphans import MARK, FaultStatus, OrphanedFault, Orphans, run_of_mark
 
 MarkedTarget: TypeAlias = tuple[Target, Mark | None]
-"""A target and its fault mark. The mark is None if its signature is not valid for this target."""
+"""A target and its fault mark. The mark is None if its signature is not valid for this fleet and target."""
 
 
 class ScanStart(Value):
@@ -44,7 +44,7 @@ class ScanStart(Value):
 class MarkScan(Value):
     """Finds leftover faults by the marks (signed records) that they left on their targets.
 
-    A mark is trusted only if it was signed with the configured key, and for that particular target.
+    A mark is trusted only if it was signed with the configured key and fleet name, and for that particular target.
     """
 
     platforms: Mapping[str, Platform]
@@ -91,10 +91,10 @@ class MarkScan(Value):
         if history.status is FaultStatus.REVERTED:
             self.orphans.warnings.write(_replayed(target, mark, run))
             return False
-        why = f"the target is marked as having a fault from run {mark.run}, but that run is not in the ledger"
+        why = f"the target has a fault mark from run {mark.run}, but that run is not in the ledger"
         if history.status is FaultStatus.UNPROVED:
             why = (
-                f"run {mark.run} is recorded as {history.end_phase}, but the target is marked as having its fault, so "
+                f"run {mark.run} is recorded as {history.end_phase}, but its fault mark is on the target, so "
                 "the injection must have taken effect after the run ended"
             )
         fault = Fault(mark.kind, target, undo=mark.undo)
@@ -170,7 +170,8 @@ def _forged(target: Target, text: str) -> LedgerWarning:
     if mark := marks.from_text(text):
         fault = f"{quoted(mark.kind)} (fleet {quoted(mark.fleet)}, deadline {mark.deadline:%Y-%m-%d %H:%M} UTC)"
         origin = (
-            f"The mark describes the fault {fault}, and may be left over from an installation with a different key. "
+            f"The mark describes the fault {fault}, and may be left over from an installation with a different key "
+            "or fleet name. "
         )
     detail = (
         f"ignoring {problem} on {target}. {origin}Check the target, undo any changes manually, then remove "

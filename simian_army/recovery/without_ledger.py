@@ -93,7 +93,7 @@ class LedgerlessRevert(Value):
             return ""
         return (
             f"no fault was found in {describe_cluster(here)}, but the configuration is for cluster {self.cluster_uid}; "
-            "switch the context, or correct platforms.kubernetes.cluster_uid"
+            "switch the kubeconfig context, or correct platforms.kubernetes.cluster_uid"
         )
 
     def find(self, run: str = "") -> FoundFaults:

@@ -270,7 +270,7 @@ def _evidence(ledger: SqlLedger, since: datetime) -> LedgerRows:
     last = next(iter(ledger.query(after=last_seq - 1)), None)
     problems = ledger.verify(after=first - 1 if first else last_seq)
     verified = (
-        f"These rows were modified: {join_first(problems, 3, '; ')}"
+        f"Ledger verification failed: {join_first(problems, 3, '; ')}"
         if problems
         else "These rows were verified and are unchanged"
     )

@@ -393,7 +393,7 @@ def _advice(
     elif result.word == "not tested":
         yield from list(to_allow(denied)) or how_to_include(events)
     elif Phase.INTENDED in phases and phases.isdisjoint({Phase.JUDGED, Phase.TESTED}):
-        yield Advice("If the run has stopped, check for faults that are still active", simian("status"))
+        yield Advice("If the run was interrupted, check for faults that are still active", simian("status"))
     elif result.word == "inconclusive":
         yield Advice("This run was inconclusive. Resolve the problem above, then repeat the run")
 

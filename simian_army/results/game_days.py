@@ -32,7 +32,7 @@ PARTLY_DONE, ONLY_DRY, UNANSWERED, CUT_SHORT = "partly done", "dry run", "unansw
 """Some of the states in which a game day can end.
 
 - ``PARTLY_DONE``: some steps tested nothing, and the others went as expected.
-- ``ONLY_DRY``: all of its runs were dry runs.
+- ``ONLY_DRY``: every step that ran to completion was a dry run.
 - ``UNANSWERED``: it timed out while waiting for a user to respond.
 - ``CUT_SHORT``: the game day or one of its faults was ended early.
 """

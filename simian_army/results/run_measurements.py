@@ -330,8 +330,8 @@ def _ask_nothing(_targets: Sequence[Target]) -> Sequence[Answer]:
 def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Conclusion:
     """Adjust the steady-state result of a run that was taken over, using the previous process's measurements.
 
-    The result is ``broken`` if either process saw a probe fail. Otherwise it is ``inconclusive``, because nothing was
-    measured during the handover.
+    The result is ``broken`` if either process saw a probe fail during or after a fault, unless that probe's failures
+    are tolerated. Otherwise it is ``inconclusive``, because nothing was measured during the handover.
     """
     bad = {
         item.probe: item.detail

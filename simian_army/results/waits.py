@@ -36,7 +36,7 @@ NEXT_STEPS: dict[State, tuple[str, str]] = {
         "If the fault cannot be reverted, restore the target manually, then run",
         "revert {} --force --reason TEXT",
     ),
-    "recorded": ("To revert the fault and verify the result", "revert {}"),
+    "recorded": ("To revert the fault and verify that the target is restored", "revert {}"),
     "recovering": (
         "Wait for the agent to confirm that the workload has recovered. To check that the agent is running",
         "status",

@@ -180,7 +180,8 @@ FIRST_PORT = 28474
 def forwarded_ports(ports: Sequence[ProxiedPort], first_port: int = FIRST_PORT) -> tuple[ProxiedPort, ...]:
     """Return copies of ``ports`` that make toxiproxy connect to the local forwarder instead of the real upstreams.
 
-    Each copy points to its own port on 127.0.0.1, numbered from ``first_port``.
+    Each copy points to its own port on 127.0.0.1, numbered from ``first_port``. Ports that toxiproxy listens on are
+    skipped.
     """
     listened = {port.listen for port in ports}
     free = (number for number in range(first_port, 65536) if number not in listened)

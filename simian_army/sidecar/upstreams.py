@@ -160,7 +160,7 @@ async def _connect_to_service(address: str, port: int) -> socket.socket:
             if refusals == REFUSALS:
                 raise OSError(f"{_reason(error, SERVICE_SECONDS)}, {REFUSALS} times") from error
             await asyncio.sleep(REFUSAL_PAUSE)
-    raise OSError(f"no response after {SERVICE_ATTEMPTS} attempts of {SERVICE_SECONDS:g} s each")
+    raise OSError(f"no response after {SERVICE_ATTEMPTS} connection attempts (timeout: {SERVICE_SECONDS:g} s each)")
 
 
 async def _open(address: str, port: int, seconds: float) -> socket.socket:

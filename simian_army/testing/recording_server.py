@@ -20,7 +20,7 @@ from simian_army.embedded.kube.store import Key
 SPEED = 50.0
 """How many times faster than real time the simulated controllers run.
 
-This shortens waits such as pod termination, which takes a third of a second at normal speed.
+This shortens waits such as pod termination, which takes a third of a simulated second.
 """
 
 SETTLE_TIME = 10 * SPEED

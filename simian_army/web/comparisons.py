@@ -111,7 +111,7 @@ class AskedComparison(Struct):
         self._reading = {each: result for each, result in self._reading.items() if not result.done()}
         if request not in self._reading:
             if len(self._reading) >= AT_ONCE:
-                busy = f"{AT_ONCE} other releases are being compared: retry later"
+                busy = f"too many concurrent comparisons (limit: {AT_ONCE}): retry later"
                 raise HTTPException(HTTPStatus.TOO_MANY_REQUESTS, busy, {"Retry-After": "10"})
             self._reading[request] = in_background(partial(self.comparison.compare, request))
         try:  # shield: one caller's timeout must not cancel a result that other requests share

@@ -88,7 +88,7 @@ async def read_body(request: Request) -> bytes:
     if len(body) > MAX_REQUEST:
         raise HTTPException(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"the body exceeds the limit of {MAX_REQUEST} bytes")
     if not is_complete:
-        raise HTTPException(HTTPStatus.REQUEST_TIMEOUT, "the request body did not arrive in time")
+        raise HTTPException(HTTPStatus.REQUEST_TIMEOUT, f"the request body was not received within {SEND_WITHIN:g} s")
     return body
 
 

@@ -212,7 +212,7 @@ class WatchdogService:
             self.records.mark_reverted(name, proof.detail)
         except RecordsError:
             log.exception(
-                "reverted the fault, but could not update its watchdog record; will revert it again, which is harmless"
+                "reverted the fault, but could not update its watchdog record; the revert will be safely repeated"
             )
             return False
         self._watched.pop(name, None)

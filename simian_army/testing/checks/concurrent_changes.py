@@ -78,7 +78,7 @@ def _expect_marks_kept(harness: FaultHarness) -> None:
         fault = replace(fault, undo=harness.kind().prepare(fault))
         harness.kind().inject(fault, harness.mark(fault, "others2345"))
     except SimianError:
-        expect_unchanged(before, harness.world.look(), "despite rejecting an already marked target, inject()")
+        expect_unchanged(before, harness.world.look(), "inject() rejected a target that had a fault mark, but still")
     kept = [mark for mark in harness.world.marks() if mark in marks]
     expect(kept == marks, "inject() overwrote an existing fault mark")
 

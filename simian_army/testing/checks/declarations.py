@@ -33,7 +33,7 @@ def _documentation_errors(kind: FaultKind, make: object) -> Iterator[str]:
     if not doc or doc.startswith(f"{class_name}("):  # a dataclass without a docstring gets its signature as one
         yield "the class has no docstring: describe what the fault does and when it is reverted"
     if not _KIND_NAME.fullmatch(kind.name):
-        yield f"the name {kind.name!r} is invalid: use a name such as pod-evict"
+        yield f"the name {kind.name!r} is invalid: use lowercase words or numbers joined by hyphens, as in pod-evict"
     if not kind.platform or not kind.target_kind:
         yield "`platform` or `target_kind` is empty: set both"
     for attribute, fields in (("params", kind.params), ("undo", kind.undo)):

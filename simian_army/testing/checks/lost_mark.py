@@ -24,7 +24,7 @@ def check_mark_lost(harness: FaultHarness) -> None:
         warn(
             f"{harness.kind().name}: after the fault's mark was removed, the revert reported success, "
             f"but {', '.join(left[:5])}. "
-            "Undo the change without the mark if it is certain that the fault made it; otherwise return holds=False"
+            "If only the fault could have made the change, revert() should undo it; otherwise, return holds=False"
         )
 
 
