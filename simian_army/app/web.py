@@ -1,4 +1,4 @@
-"""Build the HTTP API that rollout tools and CI/CD pipelines call. Both the agent and `simian serve` serve it."""
+"""Build the HTTP API that rollout tools and CI/CD pipelines call. It runs in the agent or in `simian serve`."""
 
 from __future__ import annotations
 

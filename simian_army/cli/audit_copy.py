@@ -77,4 +77,4 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         f"with event {head.seq}, hash {head.hash}."
     )
     faults, groups = output.count(open_faults, "active fault"), output.count(stopped, "stopped group")
-    output.say(f"The new ledger has {faults} and {groups}. The old one is unchanged.")
+    output.say(f"The new ledger has {faults} and {groups}. The old ledger is unchanged.")

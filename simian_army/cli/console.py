@@ -23,7 +23,7 @@ from simian_army.core.threads import start_thread, stop_on_signals
 
 def console(
     files: Annotated[
-        list[Path] | None, typer.Argument(metavar="[FILE]...", help="Game-day files to offer in the console.")
+        list[Path] | None, typer.Argument(metavar="[FILE]...", help="Game day files to list in the console.")
     ] = None,
     *,
     port: Annotated[
@@ -79,4 +79,4 @@ def open_in_browser(url: str) -> None:
 
 
 def _note_refusal(error: SimianError) -> None:
-    output.note(f"the new configuration was rejected; the previous one stays in use: {error}")
+    output.note(f"the new configuration was rejected; still using the previous configuration: {error}")

@@ -64,7 +64,7 @@ def init(
         typer.Option(
             "--key-secret",
             metavar="NAME/KEY",
-            help="Only generate a fleet key, and store it in this Secret. For use in a pod.",
+            help="Store a fleet key in this Secret instead of creating files. Run this inside a pod.",
         ),
     ] = "",
     copy_in: Annotated[

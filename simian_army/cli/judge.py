@@ -65,7 +65,7 @@ def judge(
         typer.Option(
             "--query",
             metavar="[NAME=]PROMQL",
-            help="A PromQL query that runs twice, with $members replaced by NEW and by OLD. Repeatable.",
+            help="A PromQL query to run for each release, with $members replaced by NEW or OLD. Repeatable.",
         ),
     ] = None,
     prometheus: Annotated[
@@ -121,7 +121,8 @@ def judge(
         ),
     ] = None,
     sigv4: Annotated[
-        str, typer.Option("--sigv4", metavar="REGION", help="Sign requests for Amazon Managed Prometheus.")
+        str,
+        typer.Option("--sigv4", metavar="REGION", help="The AWS region, to sign Amazon Managed Prometheus requests."),
     ] = "",
     kayenta: Annotated[
         bool, typer.Option("--kayenta", help="Use the rules of Kayenta, Spinnaker's canary judge.")
@@ -231,7 +232,7 @@ def _check_report(report: Path | None, used: Sequence[Path]) -> None:
     if report.suffix.lower() not in FORMATS:
         raise UsageError(f"--report: {report} must end in .html or .json, for example judge.html")
     if any(os.path.realpath(report) == os.path.realpath(file) for file in used):
-        raise UsageError(f"--report: {report} is an input and would be overwritten: choose another file")
+        raise UsageError(f"--report: {report} is also an input file and would be overwritten: choose another file")
     if not report.parent.is_dir():
         raise UsageError(f"--report: the folder {report.parent} does not exist: create it first")
 
@@ -316,7 +317,10 @@ def _parse_missing(text: str) -> float:
 
 
 def _with_missing(measured: Measured, texts: Sequence[str]) -> Measured:
-    """Return the metrics with missing samples replaced by the values of ``--missing``."""
+    """Return the metrics with missing samples replaced by the values of ``--missing``.
+
+    With several metrics, each value must name its metric, because 0 is right for an error count but wrong for latency.
+    """
     named = [text if "=" in text else f"={text}" for text in texts]
     if len({*measured.queries.values()} or measured.affected) > 1 and any(text.startswith("=") for text in named):
         name = next(iter(measured.queries.values()), next(iter(measured.affected)))

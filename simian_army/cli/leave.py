@@ -24,7 +24,7 @@ def leave(
         str, typer.Option("--watchdog", metavar="NAME", help="The watchdog's Deployment.")
     ] = "simian-army-watchdog",
     seconds: Annotated[float, typer.Option("--seconds", min=1, help="The timeout in seconds.")] = 240,
-    reason: Reason = "Simian Army is being uninstalled",
+    reason: Reason = "the fleet is being uninstalled",
     as_json: AsJson = False,
 ) -> None:
     """Halt the fleet, revert all faults, stop the agent and watchdog, and delete their objects in the cluster.

@@ -159,7 +159,7 @@ def _print(upcoming: UpcomingRuns) -> None:
     if any(run.faults for run in upcoming.runs):
         output.say(
             "Targets may differ if pods are replaced before a run. "
-            "Runs marked (estimate) come after another run that will replace pods."
+            "Runs marked (estimate) are less certain, for example because an earlier fault replaces pods."
         )
     if not upcoming.is_complete:
         until = output.local(upcoming.until, upcoming.zone)
@@ -217,7 +217,7 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
 
 def _what_owners_do(upcoming: UpcomingRuns, monkey: str) -> str:
     if monkey in upcoming.need_approval:
-        return "; each fault needs an approval"
+        return "; each fault requires approval"
     return (
         f"; owners are notified {span(upcoming.announced[monkey])} in advance" if monkey in upcoming.announced else ""
     )

@@ -50,7 +50,7 @@ def rbac(
         typer.Option(
             "--owner",
             metavar="GROUP/KINDS",
-            help="Also allow reading this kind of workload, such as argoproj.io/rollouts.",
+            help="Also grant read access to this kind of workload, such as argoproj.io/rollouts.",
         ),
     ] = None,
     as_json: AsJson = False,

@@ -27,7 +27,7 @@ def report(
         typer.Option(
             "--since",
             metavar="TIME",
-            help="Summarise all workloads and unfinished remedies over a period such as 90d, or since a timestamp.",
+            help="Summarise all workloads and unfinished remedies over a period (90d) or since an ISO 8601 timestamp.",
         ),
     ] = "",
     form: Annotated[

@@ -47,7 +47,7 @@ def sandbox(
         if agent.left
         else "all faults were reverted"
     )
-    output.say(f"\nThe sandbox has ended, and {reverted}. Its files remain in {files.config.parent}.", "bold", hang=0)
+    output.say(f"\nThe sandbox has stopped; {reverted}. Sandbox files are in {files.config.parent}.", "bold", hang=0)
     output.say("To see what happened:")
     output.command(simian("audit"), 3)
     return 1 if agent.left else 0

@@ -153,7 +153,7 @@ def _print_announced(announced: Sequence[Announcement], target: Target, zone: tz
     for run in announced:
         for workload in run.workloads:
             if workload.place == group_or_id(target):
-                output.say(f"Announced: {run.kind} by the monkey {run.entry}, {output.local(run.at, zone)}")
+                output.say(f"Announced: {run.kind} by the monkey {run.entry}, planned for {output.local(run.at, zone)}")
                 output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", 2)
 
 
@@ -173,8 +173,8 @@ def find_receivers(settings: Settings, target: Target) -> list[str]:
 def _print_owner(target: Target, receivers: Sequence[str], commands: CommandBuilder | None) -> None:
     """Print who owns the target, and whether the owner is notified of faults.
 
-    If the target has no owner, suggest a command that sets one. Pass None for ``commands`` to omit that suggestion,
-    which is useful only if notifications are routed by owner.
+    If the target has no owner, suggest a command that sets one. The suggestion is omitted if ``commands`` is None,
+    meaning that no notifications are routed by owner.
     """
     owner = next(iter(owners_of(target)), "")
     if owner and receivers:

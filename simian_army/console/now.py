@@ -156,7 +156,7 @@ def _harm_left(context: Context) -> Iterator[str]:
             fault = read_record(context.ledger.query(run=attempt.run)).faults.get(attempt.target)
             if fault and has_lasting_harm(fault):
                 about = f"{fault.kind} on {fault.name} (run {attempt.run})"
-                yield f"{about} may have left damage, and no recovery has been recorded since"
+                yield f"{about} may have caused lasting damage, and no recovery has been recorded since"
 
 
 def _until(context: Context, runs: Sequence[OpenRun]) -> str:
@@ -166,7 +166,7 @@ def _until(context: Context, runs: Sequence[OpenRun]) -> str:
     if last is None:
         return f"until {join_first([run.recovering for run in runs], 2)} has recovered"
     time = f"{last.astimezone(context.zone):%H:%M:%S %Z}"
-    return f"until {time}" if last > context.clock.now() else f"which was due to end at {time}"
+    return f"until {time}" if last > context.clock.now() else f"overdue since {time}"
 
 
 def _open_runs(

@@ -184,7 +184,7 @@ def _gaps(context: Context, around: FleetState, moment: datetime) -> Iterator[st
     """Yield the reasons why this ledger may be missing faults that were active at ``moment``."""
     first = next(context.ledger.read({}), None)
     if first is None:
-        yield "this ledger is empty; if your agent runs in a cluster, use its console"
+        yield "this ledger is empty; if your agent runs in a cluster, use that agent's console"
     elif first.at > moment:
         yield f"this ledger has no events before {first.at.astimezone(context.zone):%Y-%m-%d %H:%M:%S %Z}"
     yield from around.doubts()
@@ -225,7 +225,7 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
             return Prospect(
                 None,
                 error=str(error),
-                unknown_name=f"no fault was found on {name} around that time, but the name could not be verified.",
+                unknown_name=f"no fault was found on {name} around that time, but the target lookup failed.",
             )
 
 

@@ -80,10 +80,9 @@ class Ledger(Protocol):
         ...
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return the ledger row number of the latest failure of the monkey named ``entry``, or 0 if it has none.
+        """Return a ledger row number after which the monkey named ``entry`` has no failures, or 0 if it never failed.
 
-        If that failure has since been analysed, return the later row that records the analysis. Either way, the monkey
-        has no failures after the returned row.
+        This is the row of the monkey's latest failure or latest analysis, whichever is later.
         """
         ...
 
@@ -226,7 +225,7 @@ class HaltSwitch(Protocol):
         """Read the current halts directly from their sources, bypassing the cache.
 
         The result covers fleet-wide halts, and halts that apply to ``scopes`` (such as namespaces) on ``platform``. The
-        call takes a few seconds at most. To be safe, a source that cannot be read immediately counts as a halt.
+        call takes a few seconds at most. An unreadable source counts as a halt, with no grace period.
         """
         ...
 

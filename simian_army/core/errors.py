@@ -76,7 +76,7 @@ class UsageError(SimianError):
 
 
 class LeaseTaken(UsageError):
-    """An agent took the leader lease just after this CLI command had checked that no agent was running."""
+    """A CLI command found no agent running, but then could not acquire the leader lease."""
 
 
 class Refused(SimianError):

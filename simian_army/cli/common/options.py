@@ -129,7 +129,7 @@ def moment_of(text: str, clock: Clock) -> datetime:
         return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).astimezone(UTC)
     except (ValueError, OverflowError) as error:
         raise UsageError(
-            f"--since {text}: expected a duration such as 2h or 1d, or an ISO time such as 2026-11-23T10:00:00Z"
+            f"--since {text}: expected a duration such as 2h or 1d, or a timestamp such as 2026-11-23T10:00:00Z"
         ) from error
 
 

@@ -37,7 +37,7 @@ def headline_of(shown: ShownDay) -> Headline:
     if day.result:
         return result_headline(day.result, day.why, dry_run=day.dry_run)
     if not shown.is_live:
-        text = f"The process running this game day has exited, so no more steps will start{how_to_resume(day)}."
+        text = f"The process that ran this game day has exited, so no more steps will start{how_to_resume(day)}."
         return Headline("inconclusive", "Interrupted", text)
     if day.stopped:
         return Headline(WAITING, "Stopping", f"Stopped by {day.stopped.by}. The game day's faults are being reverted.")
