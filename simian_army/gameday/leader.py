@@ -195,7 +195,7 @@ def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -
         raise AlreadyLed(day)
     if is_led is None and day.lock and locks.on_server and not _begins_anew(day, options):
         raise UsageError(
-            f"{day.leader} started {day.id} from this file, and may still be running it. Run "
+            f"{day.leader} started {day.id} from the same file, and may still be running it. Run "
             f"`{simian('day watch {}', day.id)}` to watch it, or use --restart to abandon it"
         )
 

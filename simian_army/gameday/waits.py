@@ -119,7 +119,7 @@ class Waiter(Struct):
         return steps.end_those_over()
 
     def _lifted_halt(self) -> Ending | None:
-        """End an unattended game day if a halt (emergency stop) was set and then lifted while it was waiting.
+        """End an unattended game day if a fleet-wide halt was set and then lifted during the wait.
 
         Return the game day's final state and the reason, or None if it can continue. A halt that is still active is
         ignored here, because the guards enforce it.

@@ -29,7 +29,7 @@ low traffic.
 """
 
 REFERENCE = 2.0
-"""A sample counts towards a temporary regression (an episode) if it exceeds this multiple of the threshold.
+"""A sample extends a temporary regression (an episode) if it exceeds this multiple of the threshold.
 
 This is the reference value of the CUSUM algorithm.
 """

@@ -46,8 +46,8 @@ class Options(Value):
 class Classification(Value):
     """The result of judging one metric by Kayenta's rules.
 
-    ``critical`` is True if this result forces the overall score to 0. ``effect`` is the effect size, which is NaN if
-    the mean of the control or experiment values is 0.
+    ``critical`` is True if this result forces the overall score to 0. ``effect`` is the effect size, which for
+    ``meanRatio`` is NaN if the mean of the control or experiment values is 0.
     """
 
     label: Label
@@ -197,7 +197,7 @@ def _name_bad(results: Sequence[MetricResult]) -> str:
     ]
     if not bad:
         return ""
-    more = f"; {len(bad) - 1} more with the same result" if len(bad) > 1 else ""
+    more = f"; the same applies to {len(bad) - 1} of the other metrics" if len(bad) > 1 else ""
     state = "regressed" if bad[0].status == "harmed" else "cannot be compared"
     return f"{bad[0].name} {state}: {bad[0].reason}{more}; "
 

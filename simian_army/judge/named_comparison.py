@@ -31,7 +31,7 @@ With more, the rollout tool that requested the verdict would time out.
 """
 
 GAP = 4
-"""A release has ended once this many consecutive samples have no data. Any later data is treated as a new release."""
+"""After this many consecutive samples without data, later samples count as a new release with the same name."""
 
 _STRING = r'"(?:\\.|[^"\\])*"?'  # an unclosed string also matches, which keeps the search linear
 
@@ -153,7 +153,7 @@ class NamedComparison(Value):
         """Return, for each sample, whether the release was running.
 
         Any non-zero value proves that it was. A zero does not, because it could come from a fallback such as
-        ``or vector(0)``. A sample with nothing but zeros therefore counts only if every query without such a fallback
+        ``or vector(0)``. A sample with nothing but zeros therefore counts only if every query in ``_witnesses``
         returned data.
         """
         witnesses = [found[number] for number in self._witnesses()]

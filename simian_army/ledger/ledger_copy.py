@@ -116,7 +116,7 @@ def _insert(connection: Connection, name: str, rows: Sequence[Row]) -> None:
     except UnicodeEncodeError as error:
         numbers = f"{rows[0]['seq']} to {rows[-1]['seq']}"
         raise LedgerError(
-            f"nothing was copied: a row in the range {numbers} was modified and contains invalid text"
+            f"nothing was copied: one of rows {numbers} in the old ledger was modified and contains invalid text"
         ) from error
 
 

@@ -145,9 +145,7 @@ def check_revision(connection: Connection, label: str) -> None:
 
 def _refuse_newer(revision: str, label: str) -> None:
     if revision > NEWEST:
-        raise LedgerError(
-            f"the ledger {label} was written by a newer version of Simian Army (schema {revision}): upgrade to use it"
-        )
+        raise LedgerError(f"the ledger {label} was written by a newer version (schema {revision}): upgrade Simian Army")
 
 
 def _revision(connection: Connection) -> str:

@@ -140,7 +140,7 @@ class FileSpool(Value):
         try:
             with _open(beside(self.path, "lock")) as file:
                 if not lock_file(file):
-                    raise LedgerError(f"the spool {self.path} is locked by another process: use fuser to identify it")
+                    raise LedgerError(f"the spool {self.path} is locked by another process: find the PID with fuser")
                 yield
         except OSError as error:
             raise LedgerError(

@@ -51,7 +51,7 @@ DENIALS: Mapping[str, str] = {
 The guards whose reasons are safe to show to the namespace's users are listed in ``ABOUT_THE_TARGET``.
 """
 
-SEE_REPORT, SEE_WHO = "see the report for details", "see the report for who requested it"
+SEE_REPORT, SEE_WHO = "see the report for details", "the report shows which user made the request"
 
 STATES: Mapping[str, str] = {
     "bad": "the workload did not recover in time",
@@ -64,11 +64,11 @@ STATES: Mapping[str, str] = {
     NOT_STARTED: f"the step could not start, for example because its target was deleted; {SEE_REPORT}",
     STOPPED: "stopped before completion",
     "given up": "the agent that was running the game day has stopped",
-    REFUSED: "the steady state check failed at the start, so no fault was injected",
+    REFUSED: "the initial steady-state check did not pass, so no fault was injected",
     SKIPPED: "the step was skipped",
     HALTED: "the step was interrupted by a halt",
     ONLY_DRY: "the game day's monkeys are in dry-run mode, so nothing was changed",
-    UNANSWERED: "the game day timed out while waiting for a command to continue",
+    UNANSWERED: "the game day timed out while waiting for the `go-on` command",
 }
 
 

@@ -80,9 +80,7 @@ class CloudWatchMetrics(Value):
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]
         clients = [client for client in clients if client.scope == scope] or clients
         if len(clients) != 1:
-            raise PlatformError(
-                f"{len(clients)} regions match {', '.join(self.regions)}: specify the region that has the metrics"
-            )
+            raise PlatformError(f"{len(clients)} regions match {', '.join(self.regions)}: specify exactly one region")
         return clients[0]
 
 

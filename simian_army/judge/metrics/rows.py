@@ -110,7 +110,9 @@ def _csv_rows(file: Path, text: str, skipped: int, separator: str) -> Iterator[R
         header.pop()
     names = [name for name in header if name]
     if len(names) != len(set(names)) or any(map(is_number, names)):
-        raise UsageError(f"{file}:{skipped + 1} is not a valid header (each column needs a unique name): {EXAMPLE}")
+        raise UsageError(
+            f"{file}:{skipped + 1} is not a valid header (names must be unique and non-numeric): {EXAMPLE}"
+        )
     for cells in lines:
         place = f"{file}:{skipped + lines.line_num}"
         if not "".join(cells).strip() or cells[: len(header)] == header:  # concatenated exports repeat the header

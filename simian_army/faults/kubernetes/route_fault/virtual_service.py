@@ -64,7 +64,7 @@ class VirtualServiceRoutes(Routes):
             for destination in items_at(route, ("route",))
         ]
         if not hosts:
-            problem = "Istio can inject faults only into HTTP routes to a Service, and none were found"
+            problem = "no HTTP route points to a Service, and Istio can inject faults only into HTTP routes"
             raise Refused(f"{fault.target}: {problem}; choose a VirtualService with HTTP routes")
         return dict.fromkeys(_service_name(fault, host) for host in hosts)
 
@@ -83,7 +83,7 @@ class VirtualServiceRoutes(Routes):
                 shared = [parent["name"] for parent in references(route, "parentRefs") if is_service(parent)]
                 if not services.isdisjoint(shared):
                     name = f"{kind} {route['metadata']['name']}"
-                    problem = f"{name} applies to the same Service, so Istio may use it instead"
+                    problem = f"{name} applies to the same Service, so Istio may ignore the VirtualService"
                     raise Refused(f"{fault.target}: {problem}; remove either that route or the VirtualService")
 
     def conditions(self) -> list[Json]:

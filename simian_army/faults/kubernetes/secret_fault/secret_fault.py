@@ -153,7 +153,7 @@ class SecretFault(KeyFault):
     def _revert_without_backup(self, fault: Fault, mark: Mark, secret: Json | None) -> Evidence:
         """Finish a revert when the backup is missing or modified, or the Secret itself has been deleted.
 
-        The original value cannot be restored, so this only removes the annotation that marks the fault on the Secret.
+        The original value cannot be restored, so this removes the fault's mark and deletes any remaining backup.
         If the Secret may still contain the injected value, the revert fails and asks the user to restore the value
         manually.
         """
@@ -177,7 +177,7 @@ class SecretFault(KeyFault):
         try:
             delete_backup(self.port.secrets(), fault.target, mark)
         except PlatformError as error:  # Unknown makes the engine revert, which deletes the backup
-            raise Unknown(f"{refusal}; the backup of the value could not be deleted: {error}") from error
+            raise Unknown(f"{refusal}; the backup Secret could not be deleted: {error}") from error
 
 
 class _SecretChange(KeyChange):
