@@ -128,10 +128,8 @@ def has_mark_label(obj: Json) -> bool:
 def marked_evidence(state: str, *, is_changed: bool, is_marked: bool) -> Evidence:
     """Report whether a fault is still in effect.
 
-    It is in effect if its change is still in place (``is_changed``) and the target still carries the mark that records
-    the fault (``is_marked``).
-
-    ``state`` describes the target's current state, and is used in the result's message.
+    A fault is in effect if its change is still in place (``is_changed``) and the target still carries its mark
+    (``is_marked``). ``state`` describes the target's current state, and is used in the result's message.
     """
     detail = f"{state}, {'marked' if is_marked else 'not marked'}"
     code = Code.LOST_MARK if is_changed and not is_marked else Code.OTHER  # the change itself is still in place

@@ -74,7 +74,7 @@ NOTHING: Json = {}
 
 
 class Level(PublicValue):
-    """One of a target's parents, such as its Deployment or namespace, whose labels can opt it in to or out of faults.
+    """One of a target's parents, such as its Deployment or namespace, whose labels can opt the target in or out.
 
     ``labels`` is None if the object exists but cannot be read. Guards then deny the fault.
     """

@@ -156,7 +156,9 @@ def find_problems(kind: str, declared: Params, given: Json) -> Iterator[ParamPro
             except ValueError as error:
                 yield ParamProblem(name, f"{kind}: {name} is {given[name]!r}", str(error))
         elif param.required:
-            yield ParamProblem(name, f"{kind}: the parameter {name} is missing", f"add it: {param.meaning}")
+            yield ParamProblem(
+                name, f"{kind}: the parameter {name} is missing", f"add this parameter ({param.meaning})"
+            )
 
 
 def read_params(fault: Fault, declared: Params) -> dict[str, Any]:

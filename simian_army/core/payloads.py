@@ -621,8 +621,7 @@ class FindingData(EventData):
     - ``state``: the finding's state, if a monkey reported the finding.
     - ``awaited``: the pending run that a rollout has triggered.
     - ``case``: the details of a rollback.
-    - ``cause``: set when a user marks one cause of a failed run as fixed. It is that cause's number in the run's
-      analysis.
+    - ``cause``: the number of a cause in the run's analysis, if a user has marked that cause's remedy as done.
     """
 
     rule: str = text("rule")

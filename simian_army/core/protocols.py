@@ -52,8 +52,8 @@ class Scene(RenamedValue):
     - ``group_health``: the health of the groups that the targets in ``blast_radius`` belong to, by group name; None if
       the fault makes none of those targets unavailable.
     - ``scope_size``: the number of targets of this kind in the scope; None if they were not counted.
-    - ``most_unavailable``: how many pods or instances the fault takes down in each group in ``group_health``; None if
-      it takes down all of them.
+    - ``most_unavailable``: the maximum number of pods or instances that the fault takes down in each group in
+      ``group_health``; None if it takes down every one that it affects.
     - ``held``: True if the fault is already active, and the guard is deciding whether it may continue.
     """
 

@@ -129,7 +129,7 @@ def is_harmed(other: Any) -> bool:
 
 
 OPT_OUT = "simian-army/opt-out"
-"""The label that excludes an object from faults. On a workload or namespace, it also excludes everything in it."""
+"""The label that excludes an object from faults. It also excludes everything that belongs to that object."""
 
 OPTED_IN, OPTED_OUT = "opted-in", "opted-out"
 """The values of ``rule`` in the ledger's FOUND events that record a group opting in to faults or opting out.
@@ -304,7 +304,7 @@ def _suggest(name: str, found: Sequence[Target], scopes: set[str], finder: str) 
     if not found:
         return f"{finder} found no targets; run `{simian('plan')}` to see what each monkey selects"
     kinds = ", ".join(sorted({plural(target.kind) for target in found}))
-    return f"{finder} found {counted(len(found), 'target')} ({kinds}), but no similar name"
+    return f"{finder} found {counted(len(found), 'target')} ({kinds}), but nothing with a similar name"
 
 
 WORKLOADS = "workloads"

@@ -110,7 +110,7 @@ def _change_for_step(step: str) -> str:
         case "pace":
             return f"wait until the target's group is selected, or inject the fault once: {simian('once MONKEY')}"
         case "dry-run":
-            return "set `dry_run: false` in the configuration; this applies to every monkey without its own `dry_run`"
+            return "set `dry_run: false` in the configuration to enable real faults for every monkey that inherits it"
         case "lock":
             return "wait until the target's active fault has ended"
     return SEE_REASON

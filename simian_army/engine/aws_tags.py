@@ -44,7 +44,9 @@ def _by_arn(kind: str, region: str, arn: str, key: str, value: str | None) -> st
 def _in_ecs(region: str, arn: str, key: str, value: str | None) -> str:
     if arn.count("/") < 2 and ":cluster/" not in arn:
         why = f"{maybe_quoted(arn.rpartition(':')[2])} uses the old ARN format, which does not support tags"
-        return f"{why}: migrate it to a long ARN, then {f'add tag {key}={value}' if value else f'remove tag {key}'}"
+        return (
+            f"{why}: migrate to the long ARN format, then {f'add tag {key}={value}' if value else f'remove tag {key}'}"
+        )
     if value:
         command = "ecs tag-resource --region {} --resource-arn {} --tags {}"
         return aws(command, region, arn, aws_fields(key=key, value=value))

@@ -195,7 +195,7 @@ class Engine(Value):
         return self.inject(run, checked, check)
 
     def inject(self, run: Run, checked: CheckedFault, check: Check) -> CheckedFault:
-        """Record an allowed fault, inject it and observe its effect. The ``FaultHolder`` reverts it later.
+        """Record an allowed fault, inject it and observe its effect. The ``FaultHolder`` then takes over.
 
         Some runs first spend a few seconds measuring a steady-state baseline. The target may change in that time, so
         ``check`` is called afterwards to rerun the guards. The fault may still be returned as denied, for example if a

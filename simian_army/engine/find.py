@@ -97,5 +97,5 @@ def _find_named(name: str, targets: Sequence[Target], gaps: Sequence[str]) -> Ta
         if not gaps:
             raise
         raise UsageError(
-            f"{error}\nThe target may be in a location that could not be read: {'; '.join(gaps)}"
+            f"{error}\nThe target may be in a namespace, region or server that could not be read: {'; '.join(gaps)}"
         ) from error

@@ -1,4 +1,4 @@
-"""Inject a fault, without retrying, and hand it to the ``FaultHolder``, which reverts it later.
+"""Inject a fault, without retrying, and hand it to the ``FaultHolder``, which tracks the fault until it ends.
 
 This is step 7 of a monkey's run (see ``engine.py``).
 """

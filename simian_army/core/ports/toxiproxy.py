@@ -179,7 +179,9 @@ def toxics_from_params(fault: Fault) -> tuple[Json, ...]:
     if details and params["slice_size"] is None:
         raise Refused(f"{details[0]} has no effect without `slice_size`; set `slice_size` to a number of bytes")
     if (params["slice_variation"] or 0) >= (params["slice_size"] or 1):  # it may crash toxiproxy
-        raise Refused(f"slice_variation is {params['slice_variation']}, but must be less than `slice_size`")
+        raise Refused(
+            f"`slice_variation` ({params['slice_variation']}) must be less than `slice_size` ({params['slice_size']})"
+        )
     toxics = tuple(
         {"type": kind, "stream": direction, "toxicity": params["toxicity"], "attributes": attributes}
         for kind, attributes in _types(fault)

@@ -68,7 +68,7 @@ class FrequencyEstimate(Struct):
         self._shares[key] = self._shares.get(key, 0.0) + len(run.faults)
 
     def add_refused(self, checked_fault: CheckedFault) -> None:
-        """Record a denied fault. If the denial is permanent, the target's group is left out of the estimate.
+        """Record a denied fault. A permanently denied group is left out of the estimate if it has no planned fault.
 
         A denial is permanent if its guard is not listed in ``self.temporary``, or if it needs a manual fix such as
         adding replicas (``fix.change == "other"``).

@@ -1,4 +1,4 @@
-"""Simulate what the ledger will contain at a future time, assuming that targets recover from every fault."""
+"""Simulate what the ledger will contain at a future time, assuming that every fault until then passes."""
 
 from __future__ import annotations
 

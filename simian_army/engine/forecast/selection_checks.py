@@ -20,7 +20,9 @@ from simian_army.engine.outcome import DRY_RUN
 from simian_army.engine.select import pace_of
 from simian_army.scheduler.pacing import GUARD, Pacing
 
-CORRECT_LABELS = Fix("other", "fix the group's kube-monkey labels; until then, the group is never selected")
+CORRECT_LABELS = Fix(
+    "other", "fix the group's kube-monkey labels; the monkey skips this group until the labels are valid"
+)
 
 
 class PaceCheck(Value):

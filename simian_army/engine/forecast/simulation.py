@@ -123,9 +123,9 @@ class CachedHalts(Struct):
 class Simulation(Struct):
     """Simulates several days of scheduled runs in chronological order, without writing anything.
 
-    It assumes that the targets do not change, and that they recover from every fault. Each run takes into account the
-    faults that earlier runs would inject. ``inexact`` names the monkeys whose forecasts are only approximate, because
-    earlier faults would replace some of their targets.
+    It assumes that the targets do not change, and that every fault passes. Each run takes into account the faults that
+    earlier runs would inject. ``inexact`` names the monkeys whose forecasts are only approximate, because earlier
+    faults would replace some of their targets.
     """
 
     context: EngineContext
