@@ -143,6 +143,8 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
         raise ParameterError(f"{key}.{unknown}", "unknown key", suggest_or_list(str(unknown), KEYS))
     if not entry.get("rule"):
         raise ParameterError(f"{key}.rule", "the rule is missing", "specify the rule that the exemption applies to")
+    if not isinstance(entry["rule"], str):
+        raise ParameterError(f"{key}.rule", f"{entry['rule']!r} is not a rule name", "add one exemption per rule")
     if entry["rule"] not in rules:
         raise ParameterError(f"{key}.rule", f"unknown rule {entry.get('rule')}", _closest(entry.get("rule"), rules))
     if not str(entry.get("reason") or "").strip():
