@@ -29,9 +29,8 @@ class HaltGuard(Value):
         halt = scene.halt or _namespace_halt(scene)
         if halt is None:
             return NOT_HALTED
-        if halt.doubt:  # a halt source is unreadable; ``ends`` is the command that lifts any halt set there
-            lift = f"If a halt is set there and is no longer needed, lift it with {halt.ends}"
-            fix = Fix("other", f"make sure that the halt source can be read. {lift}")
+        if halt.doubt:  # a halt source is unreadable
+            fix = Fix("other", halt.ends)
             code, reason = Code.HALT_UNKNOWN, halt.reason
         else:
             fix = Fix("other", f"once the problem that led to the halt is resolved, {halt.ends}")

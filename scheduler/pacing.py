@@ -111,7 +111,7 @@ class Pacing(Value):
         days = "working days" if pace.working else "days"
         firing_days = self._count_firing_days(monkey, working=pace.working)
         if not firing_days.fires:
-            return f"the monkey's schedule never runs on {days}"
+            return f"the monkey's schedule never runs{' on working days' if pace.working else ''}"
         shortest_mean = firing_days.mean_gap(1.0, pace.least)
         if shortest_mean > pace.mean * (1 + TOLERANCE):
             return (

@@ -14,7 +14,7 @@ from simian_army.core.model import Halt
 from simian_army.core.threads import start_thread
 from simian_army.core.values import Value
 from simian_army.safety.halts.recorder import HaltRecorder
-from simian_army.safety.halts.sources import HaltSource
+from simian_army.safety.halts.sources import BrokenSource, HaltSource
 from simian_army.safety.halts.state import FLEET, TIMEOUT, SourceReading, SourceState
 
 CLOSING = 2.0  # seconds that close() waits for reads in progress
@@ -161,7 +161,10 @@ class HaltReader(Struct):
     def _unknown_halt(self, source: HaltSource, why: str, scopes: frozenset[str]) -> Halt:
         reason = f"{source.where} cannot be read, so faults are halted as a precaution: {why}"
         place = ", ".join(sorted(scopes)) if source.platform else ""
-        return Halt("nobody", reason, self.clock.now(), source.name, place, f"`{source.command(place)}`", doubt=True)
+        advice = "make sure that the halt source can be read"
+        if not isinstance(source, BrokenSource):  # a placeholder has no command that could be run
+            advice += f". If a halt is set there and is no longer needed, lift it with `{source.command(place)}`"
+        return Halt("nobody", reason, self.clock.now(), source.name, place, advice, doubt=True)
 
 
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:

@@ -41,6 +41,7 @@ def test_any_source_halts_the_fleet_and_so_does_one_that_cannot_be_read() -> Non
     assert halt and halt.reason == "incident 7", "a known halt says more"
     halt = halt_reader(BrokenSource("configmap", "the configmap", "set halt.namespace")).read_now().halt
     assert halt and halt.doubt and "set halt.namespace" in halt.reason
+    assert "`" not in halt.ends, "there is no command to suggest"
 
 
 def test_a_halt_stays_as_it_was_first_seen_while_its_source_cannot_be_read() -> None:
