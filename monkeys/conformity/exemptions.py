@@ -141,12 +141,7 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
         raise ParameterError(key, f"{entry!r} is not a mapping", "use {rule: ..., reason: ..., until: 2027-03-31}")
     if unknown := next((name for name in entry if name not in KEYS), None):
         raise ParameterError(f"{key}.{unknown}", "unknown key", suggest_or_list(str(unknown), KEYS))
-    if not entry.get("rule"):
-        raise ParameterError(f"{key}.rule", "the rule is missing", "specify the rule that the exemption applies to")
-    if not isinstance(entry["rule"], str):
-        raise ParameterError(f"{key}.rule", f"{entry['rule']!r} is not a rule name", "add one exemption per rule")
-    if entry["rule"] not in rules:
-        raise ParameterError(f"{key}.rule", f"unknown rule {entry.get('rule')}", _closest(entry.get("rule"), rules))
+    _check_rule(f"{key}.rule", entry.get("rule"), rules)
     if not str(entry.get("reason") or "").strip():
         raise ParameterError(f"{key}.reason", "the reason is missing", "explain why the exemption is needed")
     targets = entry.get("targets", ["*"])
@@ -162,6 +157,15 @@ def _configured(key: str, entry: object, rules: Collection[str]) -> Exemption:
         problem = f"{entry['until']} is not a valid date" if entry.get("until") else "the expiry date is missing"
         raise ParameterError(f"{key}.until", problem, "use a date such as 2027-03-31") from error
     return Exemption(str(entry["rule"]), str(entry["reason"]), until, tuple(map(_with_scope, targets)))
+
+
+def _check_rule(key: str, rule: object, rules: Collection[str]) -> None:
+    if not rule:
+        raise ParameterError(key, "the rule is missing", "specify the rule that the exemption applies to")
+    if not isinstance(rule, str):
+        raise ParameterError(key, f"{rule!r} is not a rule name", "add one exemption per rule")
+    if rule not in rules:
+        raise ParameterError(key, f"unknown rule {rule}", _closest(rule, rules))
 
 
 def _with_scope(pattern: str) -> str:
