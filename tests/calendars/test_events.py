@@ -135,7 +135,7 @@ WRONG_FILES = {
     "bytes": (b"\xff\xfe\x00", "not UTF-8"),
     "an unknown zone": (
         ics("DTSTART;TZID=Mars/Base:20260401T090000\nDURATION:PT1H"),
-        "DTSTART has the time zone 'Mars/Base', which is unknown",
+        "DTSTART has an unknown time zone 'Mars/Base'",
     ),
     "ends before it starts": (ics("DTSTART:20260304T090000\nDTEND:20260304T080000"), "ends before it starts"),
     "a wrong start": (ics("DTSTART:2026-04-01\nDURATION:PT1H"), "an event has an invalid DTSTART"),

@@ -73,7 +73,7 @@ def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, n
         ("[simian]\nfleet = shop", "write keys and values as KEY: VALUE"),
         ("```yaml\nfleet: shop\n```", "remove the Markdown code fence"),
         ("a: [b,\n  c\nd: 1", "simian.yaml:3: invalid YAML: expected ',' or ']', but got ':'; add a comma, or close the bracket opened on line 1"),
-        ("a:\xa0b\nc: 1", "retype this line and the one above, because one of them contains an invisible character"),
+        ("a:\xa0b\nc: 1", "this line or the previous one contains an invisible character, so retype both"),
         ("a:\n\xa0\xa0b: 1", "a key must be a plain string; remove the invisible character from the key"),
         ("fleet: {{ .Values.fleet }}", "a key must be a plain string; quote strings that begin with { or ["),
         ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; quote strings that begin with one of these characters: * & ! % @ `"),

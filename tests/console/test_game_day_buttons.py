@@ -197,7 +197,7 @@ def test_a_day_whose_leader_has_crashed_goes_on_or_starts_anew(shop: Shop, butto
             log.start_step(day, 1)
             log.end_step(day, 1, "done", "It recovered.")
         (shop.folder / "simian.db.gone").touch()  # a lock that nobody keeps
-        page = page_with(visitor, "Interrupted The process running this game day has exited")
+        page = page_with(visitor, "Interrupted The process that ran this game day has exited")
         assert "Stop this game day" not in page.buttons
         press(visitor, button)
         page_with(visitor, "Passed All 2 steps went as expected")

@@ -157,7 +157,10 @@ def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
             assert run_simian("revert", run, "--force", "--reason", "by hand", cwd=shop.folder).returncode == 0
             assert "✗ Not reverted" in visitor.get().text
             assert UNKNOWN in visitor.get().text
-            assert f"node-cordon on node node-a (run {run}) may have left damage, and no recovery" in visitor.get().text
+            assert (
+                f"node-cordon on node node-a (run {run}) may have caused lasting damage, and no recovery"
+                in visitor.get().text
+            )
 
 
 def test_nor_is_one_that_somebody_gives_up_while_the_stop_waits(

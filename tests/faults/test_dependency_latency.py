@@ -116,7 +116,7 @@ def test_there_is_an_effect_once_a_client_has_connected() -> None:
 def test_a_host_that_is_as_fast_as_before_is_no_effect() -> None:
     evidence = describe_effect(reports(5432, replace(MEASURED, during=Measurement(9, 0, 12, 14))), NOW)
     assert not evidence.holds
-    assert "12 ms now (p99 14 ms), which shows no effect" in evidence.detail
+    assert "12 ms now (p99 14 ms), so no effect was observed" in evidence.detail
 
 
 @pytest.mark.parametrize(
@@ -124,7 +124,7 @@ def test_a_host_that_is_as_fast_as_before_is_no_effect() -> None:
     [
         (3306, "the probe is skipped, because MySQL may block clients that connect without logging in"),
         (9999, "the protocol of port 9999 is unknown; specify it in the `probe` parameter"),
-        (6379, "the host did not respond to the probe; check that `probe` matches its"),
+        (6379, "the host did not respond to the probe; set `probe` to the host's protocol"),
     ],
 )
 def test_what_cannot_be_measured_says_so(port: int, why: str) -> None:

@@ -132,8 +132,8 @@ NOT_RESTARTED = r"app might not restart after the fault \(restartPolicy: OnFailu
 @pytest.mark.parametrize(
     ("spec", "reason"),
     [
-        ({"shareProcessNamespace": True}, "shares a process namespace"),
-        ({"hostPID": True}, "shares a process namespace"),
+        ({"shareProcessNamespace": True}, "uses a shared process namespace"),
+        ({"hostPID": True}, "uses a shared process namespace"),
         ({"restartPolicy": "OnFailure"}, NOT_RESTARTED),
         ({"containers": [{"name": "app", "restartPolicy": "OnFailure"}]}, NOT_RESTARTED),
         ({"restartPolicy": "Never", "containers": [{"name": "app", "restartPolicy": "Always"}]}, ""),

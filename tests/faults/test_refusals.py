@@ -78,7 +78,7 @@ DOCKER, SSH, BASIC = (f"kubernetes.io/{name}" for name in ("dockerconfigjson", "
 
 REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "config-fault": [
-        (configmap(), {}, "the parameter key is missing; add it: the key to change"),
+        (configmap(), {}, r"the parameter key is missing; add this parameter \(the key to change"),
         (configmap(), {"key": "z"}, "has no key z"),
         (configmap(), {"key": "a", "change": "break"}, "use set, remove, empty or dns"),
         (configmap(), {"key": "a", "change": "set"}, "`value` is required with `change: set`"),
@@ -145,7 +145,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (
             mesh(virtual_service(http=[], tcp=[http_route("menu")])),
             {},
-            "HTTP routes .* none were found; choose a VirtualService with",
+            "no HTTP route points to a Service, .* HTTP routes; choose a VirtualService with",
         ),
         (mesh(virtual_service({"delegate": {"name": "other"}})), {}, "to the VirtualService shop/other; target that"),
         *(
@@ -234,7 +234,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "node-drain": [(node(), {"grace": "3"}, "whole number of seconds")],
     "node-taint": [
         (node(), {"effect": "Nothing"}, "effect is 'Nothing'; use NoSchedule"),
-        (node(), {"key": "node.kubernetes.io/unschedulable"}, "Kubernetes manages"),
+        (node(), {"key": "node.kubernetes.io/unschedulable"}, "is reserved for Kubernetes"),
         (node(), {"key": "a b"}, "is not a valid taint"),
         (node(), {"value": "a/b"}, "is not a valid taint"),
         (node(taints=[{"key": "gpu", "effect": "NoSchedule"}]), {"key": "gpu"}, "already has the taint gpu:NoSchedule"),

@@ -219,7 +219,7 @@ COUNTED = "; 40 connections went through the proxy pods; connections opened befo
         ),
         (
             seen({"latency": 300}, during(9, 0, 1, 400)),
-            (False, "requested 300 ms; measured p50 1 ms before, 1 ms now (p99 400 ms), which shows no effect"),
+            (False, "requested 300 ms; measured p50 1 ms before, 1 ms now (p99 400 ms), so no effect was observed"),
         ),
         (
             seen({"latency": 300, "toxicity": 0.1}, during(9, 0, 1, 2)),  # nine requests may all be fast by chance
@@ -250,7 +250,7 @@ def test_asked_and_measured_values_stand_side_by_side(found: tuple[bool, str], e
 
 
 FAST, FAILED, HALF_FAILED = during(9, 0, 1, 2), during(9, 9, 0, 0), during(40, 20, 1, 2)
-NONE, OTHER = "which shows no effect", "all 9 requests failed now, which is not the requested effect"
+NONE, OTHER = "so no effect was observed", "all 9 requests failed now, so the effect cannot be confirmed"
 
 
 @pytest.mark.parametrize(

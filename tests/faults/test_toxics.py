@@ -69,7 +69,7 @@ def test_one_fault_has_all_toxics_of_toxiproxy_in_both_directions() -> None:
         ({"bandwidth": 0}, "bandwidth is 0; use a whole number of KB/s from 1 to"),
         ({"reset": 2000}, "reset is 2000; use a whole number of milliseconds from 0 to 1000"),
         ({"slice_delay": 5}, "slice_delay has no effect without `slice_size`"),
-        ({"slice_size": 5, "slice_variation": 5}, "slice_variation is 5, but must be less than `slice_size`"),
+        ({"slice_size": 5, "slice_variation": 5}, r"`slice_variation` \(5\) must be less than `slice_size` \(5\)"),
         ({"stream": "sideways"}, "stream is 'sideways'; use downstream, upstream or both"),
         ({"toxicity": 0}, "toxicity is 0; use a number, above 0, up to 1"),
         ({"toxicity": float("nan")}, "toxicity is nan"),

@@ -154,8 +154,8 @@ def test_a_level_whose_labels_cannot_be_read_is_named() -> None:
     ("rules", "message"),
     [
         (["replica"], f"rules: 'replica' is not one of {', '.join(RULES)}, "),
-        ([], f"rules: [] is not a list of rule names; available: {', '.join(RULES)}, "),
-        ("replicas", "rules: 'replicas' is not a list of rule names; available:"),
+        ([], f"rules: must be a non-empty list of rule names, not []; available: {', '.join(RULES)}, "),
+        ("replicas", "rules: must be a non-empty list of rule names, not 'replicas'; available:"),
     ],
 )
 def test_an_unknown_rule_is_named_with_those_there_are(rules: Any, message: str) -> None:

@@ -128,7 +128,9 @@ def test_requests_are_left_to_the_owner_and_written_once_pods_have_probes() -> N
 
     without_probe = find_with({})
     assert without_probe.remedy == ""
-    assert without_probe.detail.endswith("; this change replaces the workload's pods, so add readiness probes first")
+    assert without_probe.detail.endswith(
+        "; this change replaces the workload's pods, so add readiness probes first to avoid downtime"
+    )
 
     added = {"name": "db", "resources": {"requests": {"cpu": "CPU", "memory": "MEMORY"}}}
     spec = change(find_with({"readinessProbe": {"tcpSocket": {"port": 80}}}))[1]["spec"]["template"]["spec"]

@@ -41,7 +41,7 @@ def with_calendar(name: str) -> Target:
 
 def test_a_blackout_of_the_fleet_denies_everything_until_it_ends() -> None:
     assert denied(check(WEEKEND, NIGHT, at=NOON.replace(hour=18, minute=30)), final=True) == (
-        f"Wed 2026-03-04 18:30 Europe/Berlin is in the blackout [{NIGHT}], which lasts until Thu 2026-03-05 09:00"
+        f"Wed 2026-03-04 18:30 Europe/Berlin is in the blackout [{NIGHT}], so faults are denied until Thu 2026-03-05 09:00"
     )
     assert allowed(check(WEEKEND, NIGHT)) == (
         f"Wed 2026-03-04 12:00 Europe/Berlin is outside the blackouts [{WEEKEND}] and [{NIGHT}]"
@@ -51,7 +51,9 @@ def test_a_blackout_of_the_fleet_denies_everything_until_it_ends() -> None:
 
 def test_blackouts_that_follow_one_another_are_one() -> None:
     reason = denied(check(WEEKEND, NIGHT, at=datetime(2026, 3, 7, 8, tzinfo=BERLIN)), final=True)
-    assert reason.endswith(f"in the blackout [{WEEKEND}] and [{NIGHT}], which lasts until Mon 2026-03-09 09:00")
+    assert reason.endswith(
+        f"in the blackout [{WEEKEND}] and [{NIGHT}], so faults are denied until Mon 2026-03-09 09:00"
+    )
     assert denied(check(BlackoutWindow()), final=True).endswith("until more than 400 days from now")
 
 
@@ -68,14 +70,14 @@ def test_a_window_may_be_for_some_monkeys_and_in_a_zone_of_its_own() -> None:
     assert denied(guard(scene(now=NOON, entry="late")), final=True)
     tokyo = BlackoutWindow(daily=DailyWindow(time(20), time(21)), zone=ZoneInfo("Asia/Tokyo"))
     assert denied(check(tokyo), final=True).endswith(
-        "[20:00-21:00 in Asia/Tokyo], which lasts until Wed 2026-03-04 13:00"
+        "[20:00-21:00 in Asia/Tokyo], so faults are denied until Wed 2026-03-04 13:00"
     )
 
 
 def test_a_team_chooses_a_calendar_by_a_label() -> None:
     assert denied(check(target=with_calendar("freeze"))) == (
         "Wed 2026-03-04 12:00 Europe/Berlin is in the blackout [calendar freeze (2026-03-01..2026-03-31)]"
-        " chosen by Namespace shop, which lasts until Wed 2026-04-01 00:00"
+        " chosen by Namespace shop, so faults are denied until Wed 2026-04-01 00:00"
     )
     assert denied(check(target=node(), reach=(pod("other"), with_calendar("freeze")))), "everything that it harms"
     assert denied(check(MARCH, target=with_calendar("nights")), final=True), "it only adds to those of the fleet"
@@ -111,7 +113,7 @@ def test_a_calendar_that_cannot_be_read_denies_unless_the_rest_of_its_window_is_
     )
     assert allowed(check(unreadable, at=NOON + timedelta(days=1)))
     assert (
-        "[2026-03-01..2026-03-31], which lasts until an unknown time: ical freeze.ics"
+        "[2026-03-01..2026-03-31], so faults are denied until an unknown time: ical freeze.ics"
         in check(unreadable, MARCH).reason
     )
 

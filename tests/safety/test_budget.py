@@ -166,7 +166,7 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
     assert verdict.fix and verdict.fix.text == (
         f"spread the pods of {WEB} over more nodes or zones: only 1 may be stopped at a time"
     )
-    assert allowed(drain(3, 10)).endswith("; the fault stops at most 34% of each affected group (max_percent)")
+    assert allowed(drain(3, 10)).endswith("; each affected group stays within the limit of 34% (max_percent)")
     verdict = drain(3, 10, 34, open_fault("uid-web-9", WEB))
     assert denied(verdict) == (
         f"this fault stops 3 of 10 pods in {WEB}, 1 other fault is active there, and the limit of 34% allows only 3 (max_percent)"
@@ -247,7 +247,7 @@ def test_the_guard_looks_back_as_far_as_its_longest_limit() -> None:
 def test_max_percent_does_not_count_a_group_on_aws_as_its_own_only_member() -> None:
     member = instance(replaced=True)
     group = replace(member, kind="asg", name="web")
-    assert "not applicable: the fault causes no loss of capacity" in allowed(
+    assert "not applicable: the fault does not stop any resources" in allowed(
         check(Limits(max_percent=34), target=group, peers=(group,))
     )
     assert "34% of 1 instance" in denied(check(Limits(max_percent=34), target=member, peers=(member,)))

@@ -296,7 +296,7 @@ def test_clocks_that_differ_deny() -> None:
     assert "took 12 s to respond" in denied(check(0.0, doubt=6.0), final=True)
     assert "was last read 61 s ago; the limit is 60 s" in denied(check(0.0, read_ago=61), final=True)
     for identity in (CLUSTER, None):
-        assert "its response has no Date header" in denied(SkewGuard()(scene(identity=identity)), final=True)
+        assert "sent no Date header" in denied(SkewGuard()(scene(identity=identity)), final=True)
     assert denied(SkewGuard()(scene(proxy()))), "not final: another toxiproxy may have a clock"
 
 
@@ -367,11 +367,11 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     assert denied(verdict) == (
         "faults in shop/Deployment/web have been blocked since 2026-01-23 12:00:00 UTC, because run run-uid-x "
         "(pod-evict on pod uid-x) failed, and the cause has not been recorded: 1 of 4 pods are ready. "
-        "To allow faults again, you need to check that the workload is healthy and record the cause"
+        "To allow faults again, check that the workload is healthy and record the cause"
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "only other workloads are blocked by failed runs (1 not analysed yet)" in allowed(
+    assert "all failures that await analysis (1) are in other workloads" in allowed(
         guard(scene(recent=[failed_run(cart)]))
     )
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"

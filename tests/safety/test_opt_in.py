@@ -207,7 +207,10 @@ def test_pods_in_protected_namespaces_are_named_first_and_the_others_counted() -
     dns = replace(pod("dns", ON), scope="kube-system")
     others = [pod(f"p{number}", group=f"shop/Deployment/g{number}") for number in range(5)]
     verdict = cordon(*others[:4], dns, protected=("kube-*",))
-    assert verdict.fix and "choose another target: this one affects pods in a protected namespace" in verdict.fix.text
+    assert (
+        verdict.fix
+        and "choose another target: a fault on this one would affect pods in a protected namespace" in verdict.fix.text
+    )
     reason = denied(verdict)
     assert (
         "namely pod kube-system/dns: namespace kube-system is in safety.protected (kube-*); and 4 more, from " in reason

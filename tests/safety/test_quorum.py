@@ -139,7 +139,10 @@ def drain(*names: str, guard: QuorumGuard = GUARD, **more: Any) -> Verdict:
 
 
 def test_each_group_must_do_without_all_its_pods_on_a_node() -> None:
-    assert allowed(drain("web-1", "web-2", "web-3")) == "1 affected workload would still have enough ready replicas"
+    assert (
+        allowed(drain("web-1", "web-2", "web-3"))
+        == "no workload would be left with too few ready replicas (1 affected)"
+    )
     assert "are ready, this fault stops 4, and 1 must stay" in denied(drain("web-1", "web-2", "web-3", "web-4"))
     assert f"1 of 1 pods of {CART} are ready, and the group has no other pod" in denied(drain("web-1", "cart-1"))
     reason = denied(drain("web-1", "web-2", "web-3", recent=(open_fault("web-4"),)))
@@ -150,7 +153,7 @@ def test_each_group_must_do_without_all_its_pods_on_a_node() -> None:
         == "PDB: 1 allowed; this fault stops 2 at the same time"
     )
     stays = [pod(facts={"terminating": True}), pod(facts={"phase": "Failed"}), pod(group="")]
-    assert allowed(drain(blast_radius=stays, group_health={})).startswith("0 affected workloads")
+    assert allowed(drain(blast_radius=stays, group_health={})).endswith("(0 affected)")
 
 
 def test_if_only_some_pods_stop_the_worst_case_counts() -> None:

@@ -49,7 +49,7 @@ def test_audit_finds_the_faults_on_the_pods_of_a_workload(shop: Shop, capsys: py
     print_events(shop.config, EVERYTHING, target="deploy/cart", namespace="shop", as_json=False)
     assert capsys.readouterr().out == "no events match\n"
     for since in ("99999999d", "0001-01-01T00:00:00+14:00", "-1d"):
-        with pytest.raises(UsageError, match="2h or 1d, or an ISO time"):
+        with pytest.raises(UsageError, match="2h or 1d, or a timestamp"):
             print_events(shop.config, EVERYTHING, since=since, as_json=False)
 
 

@@ -252,7 +252,7 @@ def test_a_released_query_gets_the_namespace_of_the_object(team: Team, page: Hea
         status = team.wait()
         assert injected(app) == []
     assert 'up{namespace="shop"}' in unquote(page.queries[0].decode())
-    assert "check failed at the start" in status["message"]
+    assert "initial steady-state check did not pass" in status["message"]
 
 
 # Limits

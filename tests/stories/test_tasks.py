@@ -111,7 +111,7 @@ def test_no_command_tags_a_service_with_an_old_arn(ecs: Containers) -> None:
     ecs.state.changed["web"] = {"serviceArn": f"{ECS}:service/web"}
     done = simian("why", "web")
     assert commands(done) == []
-    assert "service/web uses the old ARN format, which does not support tags: migrate it" in done.stdout
+    assert "service/web uses the old ARN format, which does not support tags: migrate to the long ARN" in done.stdout
 
 
 @pytest.mark.parametrize("monkeys", [(TASKS,), (TASKS, RULES)])

@@ -32,7 +32,7 @@ def test_conform_reports_templates_only_in_a_fleet_with_the_fault(
     assert conform(config=file) == 0
     found = printed(capsys)
     assert f"{wrong} warning template-stop-condition: the template has no stop condition" in found
-    assert "template-targets: the template's target a could select resources that did not opt in" in found
+    assert "template-targets: the template could select resources that did not opt in (targets: a)" in found
     assert "3 targets checked: 0 errors, 2 warnings" in found
 
     with failing(account.world.server, "fis:ListExperimentTemplates"):

@@ -91,7 +91,7 @@ def changed(base: Step, action: dict[str, Any] | None = None, **target: Any) -> 
         (
             [step("ec2:reboot-instances", fis.INSTANCE, instance(AGENT))],
             {},
-            "which is not an existing aws:ec2:instance",
+            "but no such aws:ec2:instance exists",
         ),
         ([step("ec2:reboot-instances", fis.INSTANCE, instance(AGENT).replace("west", "north"))], {}, "which is not in"),
         ([tagged("ebs:pause-volume-io", fis.VOLUME, "web", duration="soon")], {}, "cannot parse"),
@@ -136,7 +136,7 @@ def test_an_experiment_of_the_same_template_must_have_ended(ask: Questions) -> N
     template = ask.account.template(stress("web"))
     ask.world.api("fis").start_experiment(experimentTemplateId=template)
     (answer,) = why(ask.app.engine.context, ask.app.entries, template)
-    assert "is pending: wait until it ends" in answer.verdicts[0].reason
+    assert "is pending: wait until that experiment ends" in answer.verdicts[0].reason
 
 
 @pytest.mark.parametrize(
@@ -306,7 +306,7 @@ def test_api_errors_need_the_consent_of_the_role(ask: Questions) -> None:
     ask.world.api("iam").tag_role(RoleName="worker", Tags=pairs(OPTED_IN))
     assert ask.denial(errors("worker")) == ""
     assert "service-linked role" in ask.denial(errors("aws-service-role/ec2.amazonaws.com/worker"))
-    assert "which is not an existing aws:iam:role" in ask.denial(errors("nobody"))
+    assert "but no such aws:iam:role exists" in ask.denial(errors("nobody"))
 
 
 def test_the_agents_own_role_gets_no_errors(ask: Questions, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

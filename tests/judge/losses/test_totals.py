@@ -162,7 +162,7 @@ def test_a_broken_chain_says_so_and_counts_from_the_gap() -> None:
     pipeline.release(2, latency=1.05)
     last = pipeline.judge("v4", "v3", latency=1.05)
     assert (last.judgement.verdict, losses(last).baseline) == ("pass", "v3")
-    unknown = "no stored comparisons lead from it to v3"
+    unknown = "no stored comparisons link that release to v3"
     assert losses(last).notes == (
         f"v0 is the oldest known release, but {unknown}, so regressions are measured from v3 instead",
     )

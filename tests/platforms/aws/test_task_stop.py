@@ -97,7 +97,7 @@ def test_a_stop_by_somebody_else_is_not_our_effect(ecs: Containers, aws: Aws) ->
     fault = on_first(aws)
     ecs.world.api("ecs").stop_task(cluster="shop", task=fault.target.id, reason="by hand")
     seen = TaskStop(aws).observe(fault)
-    assert (seen.holds, seen.detail) == (False, "the task was stopped for another reason: by hand")
+    assert (seen.holds, seen.detail) == (False, "the task was stopped, but not by this fault: by hand")
 
 
 @pytest.mark.parametrize(

@@ -101,7 +101,7 @@ def test_impersonation_is_sent_with_every_request(use: Use) -> None:
 
 def test_a_token_that_no_header_can_hold_is_never_shown(use: Use) -> None:
     with serving(lambda _: ANSWER) as server, closing(use(server.url, {"token": "secret\nvalue"})) as cluster:
-        with pytest.raises(PlatformError, match="this context's credentials contain characters not allowed") as caught:
+        with pytest.raises(PlatformError, match="this context's credentials contain invalid HTTP header") as caught:
             cluster.identities()
     assert "secret" not in str(caught.value)
     assert caught.value.__suppress_context__, "a traceback would show the token"
@@ -129,7 +129,7 @@ def test_a_cluster_that_is_not_named_exactly_is_a_mistake(use: Use) -> None:
     use("http://127.0.0.1", {}).close()
     for settings, words in (
         (ClusterSettings(context="nope"), r"context 'nope' not found in .*config; available contexts: shop"),
-        (ClusterSettings(context="in-cluster"), r"`in-cluster` context cannot be used.*run in a pod"),
+        (ClusterSettings(context="in-cluster"), r"`in-cluster` context cannot be used.*outside a pod"),
         (ClusterSettings(), "context is required"),
         (ClusterSettings(url="http://127.0.0.1", context="shop"), "context is required"),
     ):

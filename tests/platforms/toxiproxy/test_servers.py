@@ -90,7 +90,7 @@ def test_the_check_warns_of_an_api_that_others_can_reach() -> None:
     for host, exposed in (("10.0.0.1", True), ("localhost.example", True), ("127.8.8.8", False), ("[::1]", False)):
         server: Any = SimpleNamespace(endpoint=f"http://{host}:8474")  # the URL alone is judged
         warnings = [warning.detail for warning in check_exposure(server)]
-        assert ["its API has no authentication" in warning for warning in warnings] == [True] * exposed
+        assert ["toxiproxy has no authentication" in warning for warning in warnings] == [True] * exposed
 
 
 def test_only_configured_servers_are_used() -> None:
