@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from simian_army.core.fault_options import BLAST_RADIUS, NOBODY, STAYS, FaultOptions
-from simian_army.core.params import show
+from simian_army.core.params import Param, show
 from simian_army.core.plugins import Plugin
 from simian_army.core.ports.toxiproxy import PARAMS as DISTURBANCES
 from simian_army.faults.kubernetes.common.evictions import GRACE
@@ -86,7 +86,7 @@ def _parameter_rows(plugin: Plugin) -> Iterator[Sequence[str]]:
             yield f"`{name}`", "[grace period](#grace-period)"
         elif not disturbs or name not in DISTURBANCES:
             key, values, default, meaning = _parameter((name, param))
-            if default and not param.required:
+            if default and isinstance(param, Param) and not param.required:
                 default = f"default {default}"
             details = "; ".join(filter(None, [values, default]))
             yield key, f"({details}) {meaning}" if details else meaning
