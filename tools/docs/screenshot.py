@@ -51,9 +51,9 @@ steady_state:
   - {http: "FRONT", within: 400ms}
 steps:
   - {name: A pod of the web shop is evicted, monkey: pods, target: shop/web, pause: 10s}
-  - {name: The shop answers 250 ms later, fault: proxy-latency, use: latency, target: proxy shop-web,
+  - {name: The shop tolerates 250 ms of latency, fault: proxy-latency, use: latency, target: proxy shop-web,
      params: {latency: 250}, hold: 20s, pause: 10s}
-  - {name: A node takes no new pods, fault: node-cordon, target: node node-c, hold: 40s, pause: ask}
+  - {name: A node is cordoned, fault: node-cordon, target: node node-c, hold: 40s, pause: ask}
   - {name: The checkout is protected, monkey: pods, target: shop/checkout, expect: denied}
 """
 
