@@ -77,7 +77,8 @@ class Kubernetes(Section):
         default="", description="A kubeconfig context, or `in-cluster`. Required unless `embedded` is true."
     )
     embedded: bool = Field(
-        default=False, description="Use the built-in Kubernetes API server, which exists only while the command runs."
+        default=False,
+        description="Use a simulated cluster instead of a real one. It exists only while the command runs.",
     )
     cluster_uid: str = Field(
         default="",

@@ -1,4 +1,4 @@
-"""AWS rules: resources that are vulnerable to the loss of a zone or machine, and unsafe FIS experiment templates."""
+"""Rules that detect unsafe FIS experiment templates, and AWS resources at risk from a zone or instance failure."""
 
 from __future__ import annotations
 

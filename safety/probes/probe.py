@@ -136,5 +136,5 @@ class Prober(Protocol):
         ...
 
     def close(self) -> None:
-        """Stop starting new checks."""
+        """Prevent new checks from starting."""
         ...

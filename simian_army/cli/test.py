@@ -143,7 +143,7 @@ class ProgressPrinter(Struct):
             output.show(f"{fault.activity or 'deleting the test pod'} ...")
 
     def finish(self, record: RunRecord, found: Result) -> None:
-        """Print the remaining tests, the fixes and the result."""
+        """Print any test results that have not been shown yet, the suggested fixes and the overall result."""
         for report in record.test_reports:
             self._print_tests(report, len(report.tests), is_dry_run=record.dry_run)
             for each in report.tests:

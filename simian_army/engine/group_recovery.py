@@ -150,7 +150,7 @@ class GroupRecoveryCheck(Struct):
         return self._known([self._results.late(pending, open_fault.problem)])
 
     def catch_up(self) -> None:
-        """Take over the ended faults that an earlier process left without an outcome.
+        """Resume recovery checks for faults that have ended, but whose outcome an earlier process did not record.
 
         Raises:
             LedgerError: the ledger cannot be read.

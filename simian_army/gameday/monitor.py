@@ -47,7 +47,7 @@ class SteadyStateMonitor(Struct):
     def finish(self, stop: threading.Event, runs: Sequence[str] = ()) -> Conclusion:
         """Finish monitoring after the last fault, then record and return whether the steady state held.
 
-        The probes keep running until their result is settled. Setting ``stop`` ends that wait early.
+        The probes keep running until their result is final. Setting ``stop`` ends that wait early.
         """
         self._stop_sampling()
         started = self.clock.monotonic()

@@ -18,7 +18,7 @@ from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_
 from simian_army.ledger.rows import from_row, read_attempt_data, to_phase, to_timestamp
 
 MOST_KEPT = 5_000
-"""The number of cached faults above which old ones may be evicted. Each fault takes about 0.5 kB of memory."""
+"""The soft limit on cached faults. Older ones may be evicted once it is exceeded. Each takes about 0.5 kB."""
 
 _PAGE = 500  # rows per batch
 

@@ -462,7 +462,7 @@ class SqlLedger(Struct):
             f"`{simian('audit verify')}` to find the modified row"
         )
         raise LedgerError(
-            f"the newest row of the ledger {self.database.label} is not signed with the configured fleet key: {hint}"
+            f"the latest row in ledger {self.database.label} is not signed with the configured fleet key: {hint}"
         )
 
     def _begin_missing_head(self, newest: Row) -> None:

@@ -18,7 +18,7 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import Value
 
 SETTLE = timedelta(seconds=30)
-"""How long a platform may show stale or incomplete fault marks after a change. AWS tag listings lag behind writes."""
+"""How long a fault's tags or annotations may be stale after a change. AWS tag listings are eventually consistent."""
 
 UNREADABLE = "unread"
 """The ``rule`` value of the warning that is written when fault marks or watchdog records cannot be read."""

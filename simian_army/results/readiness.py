@@ -156,7 +156,7 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is ready: it has no active fault and no failed run that is waiting for analysis."
         return Readiness(name, "ready", reason, checked=checked, known=True)
     meant = _miswritten(name, (group for wait in all_waits for group in wait.groups))
-    why = f"no workload with this name is known to have opted in or been tested recently{_hint(name, opted_in)}"
+    why = f"found no opted-in or recently tested workload with this name{_hint(name, opted_in)}"
     if allow_new and not meant:
         reason = f"{name} counts as ready only because of --allow-new (or ?allow_new=true over HTTP): {why}"
         return Readiness(name, "ready", reason, checked=checked, known=False)

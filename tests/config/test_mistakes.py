@@ -63,7 +63,7 @@ MISTAKES = {
         ("America/New York", ": did you mean America/New_York?"),
         ("Berlyn", ": did you mean Europe/Berlin?"),
         ("UTC+2", ": 'UTC+2' is a fixed offset, which ignores daylight saving time"),
-        ("right/Europe/Berlin", ": but a variant that counts leap seconds; did you mean Europe/Berlin?"),
+        ("right/Europe/Berlin", ": counts leap seconds, not a geographic time zone; did you mean Europe/Berlin?"),
         ("../../etc/passwd", ": is not an IANA time zone; use a name such as Europe/Berlin"),
     ],
     "safety.protected": [

@@ -33,7 +33,7 @@ class Trial:
             yield f"no tests, exit code {self.run.exit_code}: {self.run.errors.strip()[-300:]}"
         if self.expected and self.expected not in self.run.weaknesses:
             yield f"missed {self.expected}"
-        yield from (f"falsely accused of {weakness}" for weakness in self.accusations)
+        yield from (f"false positive: {weakness}" for weakness in self.accusations)
         if not self.expected:
             untested = (test for test in self.run.tests if test["result"] == "not tested")
             yield from (f"{test['name']} not tested: {test['evidence']}" for test in untested)
@@ -53,7 +53,7 @@ class Figure:
 
 
 def score_trials(trials: Sequence[Trial]) -> list[Figure]:
-    """Return the figures for accuracy and duration. The trials must include weak and sound services."""
+    """Return the figures for accuracy and duration. The trials must include weak and fixed services."""
     weak = [trial for trial in trials if trial.expected]
     sound = [trial for trial in trials if not trial.expected]
     named = sum(trial.expected in trial.run.weaknesses for trial in weak)
@@ -66,25 +66,25 @@ def score_trials(trials: Sequence[Trial]) -> list[Figure]:
     slowest = max(sound, key=lambda trial: trial.run.seconds / trial.service.time_limit)
     seconds, limit = slowest.run.seconds, slowest.service.time_limit
     return [
-        Figure(f"weaknesses named: {_share(named, len(weak))}; target 95 %", named >= MIN_NAMED * len(weak)),
+        Figure(f"weaknesses identified: {_share(named, len(weak))}; target 95 %", named >= MIN_NAMED * len(weak)),
         Figure(
-            f"tests that accuse a sound service: {_share(accused, judged)}; limit 1 %",
+            f"false positives in tests of fixed services: {_share(accused, judged)}; limit 1 %",
             judged > 0 and accused <= MAX_ACCUSED * judged,
         ),
         Figure(
-            f"weak services accused of another weakness: {_share(misnamed, len(weak))}; limit 1 %",
+            f"weak services reported with the wrong weakness: {_share(misnamed, len(weak))}; limit 1 %",
             misnamed <= MAX_ACCUSED * len(weak),
         ),
         Figure(
-            f"sound services that pass: {_share(passed, len(sound))}; target 95 %", passed >= MIN_NAMED * len(sound)
+            f"fixed services that pass: {_share(passed, len(sound))}; target 95 %", passed >= MIN_NAMED * len(sound)
         ),
         Figure(
-            f"not tested: {sound_tests['not tested']} of {sound_tests.total()} tests of sound services, "
+            f"not tested: {sound_tests['not tested']} of {sound_tests.total()} tests of fixed services, "
             f"{weak_tests['not tested']} of {weak_tests.total()} of weak ones"
         ),
         Figure(f"weak services with a verified patch: {patched} of {len(weak)}"),
         Figure(
-            f"sound service closest to its time limit: {slowest.name}, {seconds:.0f} s of {limit} s", seconds <= limit
+            f"fixed service closest to its time limit: {slowest.name}, {seconds:.0f} s of {limit} s", seconds <= limit
         ),
     ]
 

@@ -158,7 +158,7 @@ class Seat(Struct):
 
 
 def watch_day(screen: Screen, day_id: str) -> int:
-    """Show all progress of a game day that another process is running, and return its exit code."""
+    """Follow a game day that another process is running, from its start. Return the game day's exit code."""
     day = GameDayLog(screen.context.ledger, screen.context.event_factory).read(day_id)
     remark = f"{day.leader} is running the game day; this command only watches, and Ctrl-C does not stop the game day"
     if screen.as_json:

@@ -27,7 +27,7 @@ MAX_TITLE_LINES = 20
 
 _ARCHIVES = {
     b"\x1f\x8b": "is compressed: unpack it with gunzip",
-    b"PK\x03\x04": "is a spreadsheet or a ZIP archive: save the table as CSV",
+    b"PK\x03\x04": "is a spreadsheet or a ZIP archive: export the data as CSV, or extract the archive",
 }
 _SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[,;\t]*\r?\n', re.IGNORECASE)
 _TIME_DECORATION = re.compile(r"\((utc|s|ms)\)|[\W_]")

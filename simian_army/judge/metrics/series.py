@@ -71,7 +71,7 @@ class Pair(Value):
     labels: str | None = None
 
     def name_in(self, queries: Sequence[str]) -> str:
-        """Return this metric's name, such as ``latency{path="/cart"}``, given the names of all queries."""
+        """Return the name of this metric's query followed by its labels, such as ``latency{path="/cart"}``."""
         return queries[self.query] + (self.labels or "")
 
     def pick(self, found: Sequence[ByLabels], count: int, missing: Sequence[float | None] = ()) -> Series:

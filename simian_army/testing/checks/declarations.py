@@ -47,7 +47,7 @@ def _documentation_errors(kind: FaultKind, make: object) -> Iterator[str]:
 
 
 def check_json(harness: FaultHarness) -> None:
-    """The parameters and the result of `prepare` are documented, and survive a JSON round trip unchanged."""
+    """The fault's parameters and the value that `prepare` returns are documented, and survive a JSON round trip."""
     kind, fault = harness.kind(), harness.prepared()
     for attribute, value, documented in (
         ("params", fault.params, kind.params),

@@ -104,7 +104,7 @@ def _policy_needs(port: KubernetesResiliencePort, namespace: str, original: Labe
                 return f"NetworkPolicy {at(policy, 'metadata.name')} relies on the label {key}"
         for resource, found in others.items():
             if isinstance(found, PlatformError):
-                return f"{resource} cannot be listed, and one of those policies may rely on the label {key}"
+                return f"cannot list {resource} to check whether any of them relies on the label {key}"
             for policy in found:
                 if key in json.dumps([policy.get("spec"), policy.get("specs")]):
                     return f"{resource} {at(policy, 'metadata.name')} may rely on the label {key}"
