@@ -99,7 +99,7 @@ def gitlab(job: Mapping[str, Any], folder: Path, *parts: str, **env: str) -> Don
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
-        timeout=240,
+        timeout=540,
         check=False,
     )
     return Done(done.returncode, done.stdout + done.stderr, {}, "")

@@ -303,9 +303,11 @@ def test_github_installs_the_locked_packages(github: GitHub) -> None:
 
 
 @pytest.mark.real  # it asks the package index
+@pytest.mark.timeout(600)
 def test_gitlab_installs_a_package(folder: Path) -> None:
     subprocess.run([sys.executable, "-m", "venv", folder / "python"], check=True)
     path = f"{folder / 'python/bin'}:/usr/bin:/bin"
     plugins = job("judge", script="simian plugins pod-evict")
-    done = gitlab(plugins, folder, "before_script", "script", PATH=path, SIMIAN_PACKAGE=str(HOME))
+    # Compiling the dependencies to bytecode is so slow that the job can time out on a busy machine.
+    done = gitlab(plugins, folder, "before_script", "script", PATH=path, SIMIAN_PACKAGE=str(HOME), PIP_COMPILE="0")
     assert done.code == PASSED, done.log
