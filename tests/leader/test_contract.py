@@ -81,9 +81,10 @@ class Processes:
             pause(DURATION + 1)
             resumed = CLOCK.monotonic()
             third.send(signal.SIGCONT)
-            # a question that was under way when it was stopped was asked before then
             answers = until("an answer", lambda: [left for time, left in third.answers if time > resumed])
-            assert answers[0] == 0.0, "it is told at once that it leads no more"
+            # If SIGSTOP interrupted a check, that check reports the expiry, and the free lease is then acquired again.
+            interrupted = [left for time, left in third.answers if time <= resumed][-1]
+            assert 0.0 in (interrupted, answers[0]), "the expiry must be reported before the process leads again"
         terms = sorted((min(one.times()), max(one.times())) for one in (first, second))
         terms.append((min(third.times()), max(third.times())))
         assert all(end < start for (_, end), (start, _) in pairwise(terms)), terms
