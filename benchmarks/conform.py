@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import statistics
 import sys
 
 from benchmarks.parts.official_client import DEPLOYMENTS, PODS, measure_lists, print_comparison
-from benchmarks.parts.process import Cost, run_process
+from benchmarks.parts.process import Cost, run_process, summarise
 from tools.cluster import world
 from tools.cluster.build import CannotBuildError, say
 from tools.cluster.fleet import Fleet, FleetOptions, fleet
@@ -39,10 +38,9 @@ def create_workloads(cluster: Cluster) -> None:
 def measure(by_hand: Fleet) -> int:
     """Print the results. Return 1 if a limit is exceeded."""
     costs = [run_process(by_hand.command("conform"), by_hand.environment).cost for _ in range(ROUNDS + 1)][1:]
-    seconds, memory = statistics.median(cost.seconds for cost in costs), max(cost.megabytes for cost in costs)
     print(f"{WORKLOADS} workloads, {sum(REPLICAS) * WORKLOADS // len(REPLICAS)} pods, real API server; {ROUNDS} rounds")
     baseline = measure_lists(by_hand.environment, DEPLOYMENTS, PODS)
-    return print_comparison("simian conform", Cost(seconds, memory), baseline, GOAL, max_ratio=0.5)
+    return print_comparison("simian conform", summarise(costs), baseline, GOAL, max_ratio=0.5)
 
 
 def main() -> int:

@@ -6,14 +6,13 @@ Filling the ledger takes a few minutes. Pass a directory as the argument to reus
 from __future__ import annotations
 
 import json
-import statistics
 import sys
 from concurrent.futures import ProcessPoolExecutor
 from datetime import timedelta
 from pathlib import Path
 
 from benchmarks.parts.official_client import DEPLOYMENTS, measure_lists, print_comparison
-from benchmarks.parts.process import Cost, run_process
+from benchmarks.parts.process import Cost, run_process, summarise
 from simian_army.core.clock import SystemClock
 from simian_army.ledger.ledger import SqlLedger
 from tools.cluster import world
@@ -61,10 +60,9 @@ def measure(by_hand: Fleet, events: int) -> int:
     tested = json.loads(by_hand.simian("coverage", "--json").stdout)["tested"]
     if tested != WORKLOADS or events < EVENTS:
         raise SystemExit(f"nothing was measured: {tested} workloads are tested, and the ledger has {events} events")
-    seconds, memory = statistics.median(cost.seconds for cost in costs), max(cost.megabytes for cost in costs)
     print(f"{WORKLOADS} workloads, {events} events, real API server; median of {ROUNDS} rounds")
     baseline = measure_lists(by_hand.environment, DEPLOYMENTS)
-    return print_comparison("simian coverage", Cost(seconds, memory), baseline, GOAL, max_ratio=1)
+    return print_comparison("simian coverage", summarise(costs), baseline, GOAL, max_ratio=1)
 
 
 def main() -> int:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from benchmarks.parts import official_client
-from benchmarks.parts.process import Cost, run_process
+from benchmarks.parts.process import Cost, run_process, summarise
 from tools.cluster import world
 from tools.cluster.build import CannotBuildError, say
 from tools.cluster.fleet import Fleet, FleetOptions, fleet
@@ -115,8 +115,8 @@ def measure_starts(cluster: Cluster, by_hand: Fleet) -> tuple[Cost, Cost]:
         if CHAOSKUBE:
             peer.append(measure_process(cluster, chaoskube(cluster, "1h"), by_hand.environment, stays=True))
     if not CHAOSKUBE:
-        return _median(once[1:]), official_client.measure_lists(by_hand.environment, official_client.PODS)
-    return _median(once[1:]), _median(peer[1:])
+        return summarise(once[1:]), official_client.measure_lists(by_hand.environment, official_client.PODS)
+    return summarise(once[1:]), summarise(peer[1:])
 
 
 def measure(cluster: Cluster, pods: int) -> None:
@@ -133,10 +133,6 @@ def measure(cluster: Cluster, pods: int) -> None:
         _print("chaoskube, later rounds", peer, peer)
     scheduled = fleet(cluster, cluster.folder / f"scheduled-{pods}", FleetOptions(schedule="every: 3s"))
     _print("agent, from scheduled time", agent_round(cluster, scheduled), peer)
-
-
-def _median(costs: Sequence[Cost]) -> Cost:
-    return Cost(statistics.median(cost.seconds for cost in costs), max(cost.megabytes for cost in costs))
 
 
 def _print(name: str, cost: Cost, peer: Cost) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import statistics
 import subprocess
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -15,11 +16,10 @@ from tools.cluster.waiting import CLOCK
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """An operation's elapsed time, its process's peak memory in MB, and its CPU time if known."""
+    """An operation's elapsed time, and its process's peak memory in MB."""
 
     seconds: float
     megabytes: float
-    cpu_seconds: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +49,12 @@ def run_process(
         child.returncode = os.waitstatus_to_exitcode(status)
     if child.returncode and not wait:
         raise SystemExit(f"{' '.join(command)} exited with code {child.returncode}:\n{output}")
-    return FinishedProcess(
-        start, Cost(CLOCK.monotonic() - begun, usage.ru_maxrss / 1024, usage.ru_utime + usage.ru_stime)
-    )
+    return FinishedProcess(start, Cost(CLOCK.monotonic() - begun, usage.ru_maxrss / 1024))
+
+
+def summarise(costs: Sequence[Cost]) -> Cost:
+    """Return the median time and the highest peak memory of several runs."""
+    return Cost(statistics.median(cost.seconds for cost in costs), max(cost.megabytes for cost in costs))
 
 
 def megabytes(pid: int, field: str = "VmRSS") -> float:
