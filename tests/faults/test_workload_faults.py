@@ -133,8 +133,8 @@ def test_a_restart_replaces_pods_of_daemonsets_too() -> None:
 
 def test_a_workload_that_does_not_say_how_many_pods_are_stopped_is_an_error() -> None:
     unread = Target("kubernetes", "deployment", "u1", "web", "shop", "", NOW, {})
-    for fault_kind in (ScaleDown, RolloutRestart):
-        with pytest.raises(PlatformError, match="number of replicas|how many pods"):
+    for fault_kind, problem in ((ScaleDown, "does not specify"), (RolloutRestart, "cannot determine how many pods")):
+        with pytest.raises(PlatformError, match=problem):
             fault_kind(workload()).most_unavailable(Fault(fault_kind.name, unread))
 
 

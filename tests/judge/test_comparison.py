@@ -127,7 +127,7 @@ def test_members_that_stay_worse_after_a_harmless_fault_fail_it() -> None:
 
     ended = judge_fault(respond)
     assert (ended.seconds >= HOLD, ended.judgement.recovered, ended.conclusion.result) == (True, None, "broken")
-    assert all(fact in ended.conclusion.reason for fact in ("did not recover", "latency", "60 of 60"))
+    assert "did not recover: latency: worse than the baseline in 60 of 60 samples" in ended.conclusion.reason
 
 
 def test_thousands_of_metrics_and_samples_stay_small_in_the_ledger() -> None:

@@ -274,7 +274,7 @@ def test_prometheus_tells_which_metric_is_a_counter_where_a_few_values_do_not(
     with serving(respond) as server:
         words = ("--query", f'load=sum({query}{{version="$members"}})', "--last", "6m", "--prometheus", server.url)
         done = run_simian("judge", "v2", "v1", *words, cwd=tmp_path, COLUMNS="300")
-    assert (done.returncode, f"rate({query}{{...}}[1m])" in done.stderr) == (code, code == USAGE), done
+    assert (done.returncode, f"compare rate({query}{{...}}[1m])" in done.stderr) == (code, code == USAGE), done
 
 
 def by_label(label: str, latencies: dict[str, float]) -> Callable[[Request], Reply]:

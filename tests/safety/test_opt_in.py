@@ -60,7 +60,7 @@ def test_the_nearest_label_decides(target: Target, reason: str) -> None:
         (web(OFF, ON, ON), "simian-army/chaos=disabled on the pod itself"),
         (web({"simian-army/chaos": "Enabled"}, {}, {}), "simian-army/chaos=Enabled on the pod itself, which is neither"),
         (web(DELETE, ON, ON), "simian-army/chaos.pod-delete=enabled on the pod itself limits the opt-in to specific faults"),
-        (web(ON, None, {}), "cannot check for simian-army/opt-out: the labels of Deployment web"),
+        (web(ON, None, {}), "cannot check for simian-army/opt-out: the labels of Deployment web cannot be read"),
         (web(ON, {}, OPT_OUT), "simian-army/opt-out=true on Namespace shop"),
         (web(ON | {"simian-army/opt-out": "no"}, {}, {}), "simian-army/opt-out=no on the pod itself (any value other than"),
         (web(ON, {"simian-army/optOut": "true"}, {}), "simian-army/optOut=true on Deployment web counts as"),

@@ -73,9 +73,8 @@ def test_a_level_that_cannot_be_read_denies(ecs: Containers, aws: Aws, kind: str
     with failing(ecs.world.server, action) if trouble == "denied" else ecs.altered(action, lambda _: failed):
         found = aws.find(Selector("task", labels="team=shop"))
     verdicts = [consent("chaos", "task-stop", task) for task in found]
-    assert [(verdict.allowed, f"labels of {kind} {ECS}" in verdict.reason) for verdict in verdicts] == [
-        (False, True)
-    ] * 3
+    reason = f"cannot check for simian-army/opt-out: the labels of {kind} {ECS}"
+    assert [(verdict.allowed, verdict.reason.startswith(reason)) for verdict in verdicts] == [(False, True)] * 3
 
 
 def test_tasks_are_selected_by_names_zones_and_the_tags_of_their_service(ecs: Containers, aws: Aws) -> None:
