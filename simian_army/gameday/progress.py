@@ -270,8 +270,10 @@ def _wait(day: GameDayProgress, event: AuditEvent) -> None:
     # A wait caused by a command keeps the turn: a viewer who saw that command is already up to date.
     is_on_hold = data.coded_why.code is Code.ON_HOLD
     follows_order = is_on_hold and day.wait and day.orders and day.orders[-1].row == day.turn
+    # A new leader records the current wait again with a new timeout. The user may already be responding to its prompt.
+    is_renewed = day.turn == day.led_since and day.wait and (day.wait.what, day.wait.why) == (data.waits_for, data.why)
     day.wait = Waiting(data.waits_for, data.why, since, data.until)
-    day.turn = day.turn if follows_order else event.seq
+    day.turn = day.turn if follows_order or is_renewed else event.seq
     if day.wait.what == FOR_RESUME:
         day.held_because, day.is_released = "the halt was lifted", False
 

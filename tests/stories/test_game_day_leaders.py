@@ -6,6 +6,8 @@ import json
 import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from datetime import timedelta
 from pathlib import Path
 from tempfile import mkdtemp
 
@@ -17,10 +19,12 @@ from simian_army.app.context import Context, open_context, read_config
 from simian_army.app.gameday import known_names
 from simian_army.cli.gameday import gameday
 from simian_army.config.gameday import load_gameday
-from simian_army.core.errors import LedgerError, UsageError
+from simian_army.core.errors import LedgerError, Refused, UsageError
+from simian_army.gameday.control import OrderRequest, give_order
 from simian_army.gameday.leader import DayOptions
 from simian_army.gameday.locks import DayLocks
 from simian_army.gameday.log import AlreadyLed, GameDayLog
+from simian_army.gameday.progress import FOR_PERSON, GO_ON
 from tests.stories.game_days import ASKING, EVICT, REFUSED, write_steps
 from tests.stories.shop import EVICT_PODS, Shop, agent_if, meanwhile
 from tests.stories.team import leading_day, terminal
@@ -89,6 +93,21 @@ def test_a_leader_whose_day_was_taken_over_starts_no_step(shop: Shop) -> None:
         with pytest.raises(AlreadyLed):
             team.result()
     assert shop.evictions() == 0
+
+
+@pytest.mark.parametrize(("reason", "is_accepted"), [("step 1 has `pause: ask`", True), ("a halt was lifted", False)])
+def test_prompt_after_a_resume_is_valid_until_the_wait_changes(shop: Shop, reason: str, is_accepted: bool) -> None:
+    loaded = read_config(shop.configure(EVICT_PODS))
+    plan = load_gameday(write_steps(shop, ASKING, EVICT), known_names(loaded))
+    with open_context(loaded) as context, context.day_locks.keep("day-resumed") as lock:
+        log, now = GameDayLog(context.ledger, context.event_factory), context.clock.now()
+        day = log.start(plan, first=2)
+        log.record_wait(day, FOR_PERSON, "step 1 has `pause: ask`", now)
+        on_screen = log.resume(day, plan, lock)
+        log.record_wait(on_screen, FOR_PERSON, reason, now + timedelta(hours=1))
+        with suppress(Refused):
+            give_order(log, context.day_locks, day.id, OrderRequest(GO_ON, seen=on_screen.turn))
+        assert log.read(day.id).is_released is is_accepted
 
 
 def test_a_day_is_not_taken_over_from_a_leader_that_cannot_be_seen(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
