@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 from collections.abc import Iterator
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -11,7 +13,7 @@ import pytest
 from simian_army.core import marks
 from simian_army.core.errors import Conflict
 from simian_army.core.model import Fault, Json, Mark, Selector, Target
-from simian_army.faults.kubernetes.common.field_owners import owners_of
+from simian_army.faults.kubernetes.common.field_owners import owners_of, restore_all_owners
 from simian_army.faults.kubernetes.config_fault import ConfigFault
 from simian_army.faults.kubernetes.pod_failure import MISSING_IMAGE, PodFailure
 from simian_army.faults.kubernetes.route_fault.route_fault import RouteFault
@@ -179,3 +181,25 @@ def test_the_definitions_of_meshes_and_gateways_accept_every_fault(
         assert seen.holds, seen.detail
         assert kind.revert(fault, mark).holds
         assert real_cluster.admin.get(url_of(obj))["spec"] == before
+
+
+def test_owners_are_restored_while_a_controller_keeps_writing(real_cluster: Cluster, port: Kubernetes) -> None:
+    """As during a rollout. The controller's first write adds a field manager, which must not be lost."""
+    obj = {**CONFIGMAP, "metadata": {"name": "busy"}}
+    url, writes = url_of(obj), itertools.count()
+    release(real_cluster, url, obj)
+    before = real_cluster.admin.get(url)
+    (target,) = port.find(Selector("configmap", names=("busy",)))
+    port.patch(target, [{"op": "replace", "path": "/data/a", "value": "2"}])
+
+    def patch_after_the_controller(target: Target, changes: list[Json]) -> None:
+        real_cluster.admin.patch(f"{url}?fieldManager=controller", {"data": {"progress": str(next(writes))}})
+        port.patch(target, changes)
+
+    contended = SimpleNamespace(get=port.get, patch=patch_after_the_controller)
+    assert restore_all_owners(contended, target, ("data",), before) == ""
+    after = real_cluster.admin.get(url)
+    assert [owner[0] for key in ("a", "progress") for owner in owners_of(after, ("data", key))] == [
+        "helm",
+        "controller",
+    ]

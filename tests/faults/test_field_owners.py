@@ -48,13 +48,13 @@ def test_whoever_owned_the_field_owns_it_again_and_nobody_else(
     assert UNREADABLE in entries
 
 
-def test_an_object_is_left_alone_if_the_field_is_not_ours_and_tried_five_times_if_it_keeps_changing() -> None:
+def test_an_object_is_left_alone_if_the_field_is_not_ours_and_tried_ten_times_if_its_managers_keep_changing() -> None:
     port = deployment(entry(HELM, "replicas"))
     assert restore_owners(port, port.target(), PATH, [HELM]) == ""
     assert port.acts == []
     port = deployment(entry(OURS, "replicas"))
-    port.before_patch = [port.touch] * 5
-    assert "restoring the field managers of spec.replicas failed after 5 conflicts" in restore_owners(
+    port.before_patch = [lambda: port.obj["metadata"]["managedFields"].append(entry(HELM, "paused"))] * 10
+    assert "restoring the field managers of spec.replicas failed after 10 conflicts" in restore_owners(
         port, port.target(), PATH, [HELM]
     )
 

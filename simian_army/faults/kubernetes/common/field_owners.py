@@ -19,7 +19,7 @@ from simian_army.core.ports.kubernetes import KubernetesPort
 OUR_MANAGER = "simian-army"
 """The field manager name that the API server records for our writes: the first part of our user agent."""
 
-TRIES = 5
+TRIES = 10
 
 Owner: TypeAlias = tuple[str, str, str, str]
 """Identifies a ``managedFields`` entry by its manager, operation (Apply or Update), subresource and API version."""
@@ -66,12 +66,14 @@ def _replace_entries(
         entries = None if obj is None else restored(obj)
         if obj is None or entries is None:
             return ""
-        version = obj["metadata"]["resourceVersion"]
+        # Do not test resourceVersion: during a rollout, status updates change it faster than we can retry. They also
+        # change managedFields, but far less often, because its timestamps have a resolution of one second.
+        current = obj["metadata"]["managedFields"]
         try:
             port.patch(
                 target,
                 [
-                    {"op": "test", "path": "/metadata/resourceVersion", "value": version},
+                    {"op": "test", "path": "/metadata/managedFields", "value": current},
                     {"op": "replace", "path": "/metadata/managedFields", "value": entries},
                 ],
             )
