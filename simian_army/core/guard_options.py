@@ -16,7 +16,7 @@ Differs: TypeAlias = Callable[[Target, datetime], bool]
 ChangeTime: TypeAlias = Callable[[Target, datetime], "datetime | None"]
 HistoryStart: TypeAlias = Callable[[datetime], datetime]
 
-FLAGS = ("early", "while_held", "when_recorded", "same_later", "temporary")
+FLAGS = ("early", "while_held", "when_recorded", "same_later", "temporary", "faults_only")
 """The boolean guard options."""
 
 

@@ -110,6 +110,14 @@ def test_every_other_mistake_of_a_guard_is_a_denial_too(shop: Shop) -> None:
             ThirdPartyGuard("theirs", theirs)  # type: ignore[arg-type]
 
 
+def test_guard_with_a_non_boolean_faults_only_is_rejected() -> None:
+    class Guard(broken_plugins.ReturnsTrue):
+        faults_only = "no"
+
+    with pytest.raises(plugins.PluginError, match="faults_only"):
+        ThirdPartyGuard("theirs", Guard)
+
+
 def test_a_guard_that_hangs_is_not_asked_again_until_it_has_answered(shop: Shop, install: Install) -> None:
     install("Hangs")
     shop.configure(EVICT_PODS, safety=USE_GUARD)
