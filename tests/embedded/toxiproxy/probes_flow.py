@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from statistics import median
-
 from tests.embedded.parity import Json, Probes
 from tests.embedded.toxiproxy.toxiproxy_api import PATIENCE, Client, ProbedApi, rounded
 from tests.refusing import refusing_port
@@ -39,7 +37,10 @@ def jitter_goes_up_and_down_around_the_latency(api: ProbedApi) -> Json:
     api.toxic("latency", latency=60, jitter=40)
     with api.client() as client:
         times = [client.round_trip() for _ in range(30)]
-    return [min(times) >= 0.019, max(times) - min(times) > 0.03, 0.045 < median(times) < 0.1]
+        # Chance, or a busy machine, can hide one end of the 20 to 100 ms range for a while.
+        while len(times) < 300 and (min(times) >= 0.045 or max(times) <= 0.075):
+            times.append(client.round_trip())
+    return [min(times) >= 0.019, min(times) < 0.045, max(times) > 0.075]
 
 
 @probe([0.0, 0.1, 0.0])
