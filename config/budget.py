@@ -94,7 +94,7 @@ class MonkeyBudget(Section):
     )
     due_after: DueAfter = Field(
         default=None,
-        description="When selecting targets, prioritize opted-in groups that have had no fault for this long.",
+        description="Prioritize opted-in groups (such as Deployments) that have had no fault for this long.",
     )
 
 

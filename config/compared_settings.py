@@ -24,11 +24,11 @@ PLACES = {
     "aws": ("accounts", "regions"),
     "toxiproxy": ("endpoints", "opt_in"),
 }
-"""The platform settings on which a CLI command and the agent must agree. They determine where faults may run."""
+"""The platform settings that determine where faults may run. A CLI command and the agent must use the same values."""
 
 
 def compared_settings(loaded: LoadedConfig, *, dry_run: bool = False) -> ComparedSettings:
-    """Hash the settings on which a CLI command and the running agent must agree, so that the two can be compared.
+    """Return hashes of the settings that must match between a CLI command and the running agent.
 
     ``dry_run`` is True if ``--dry-run`` was given.
     """

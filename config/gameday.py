@@ -185,7 +185,7 @@ def misplaced_probes(
 
 
 def missing_targets(path: Path, reasons: Mapping[int, str]) -> ConfigError:
-    """Return the error for steps whose target does not exist. ``reasons`` is keyed by zero-based step index."""
+    """Build the error for game day steps whose targets do not exist. ``reasons`` is keyed by zero-based step index."""
     _, lines, _ = read_keys(path, HOW_TO_WRITE)
     where = {number: f"steps[{number}].target" for number in reasons}
     return ConfigError(

@@ -20,7 +20,7 @@ LONGEST_TEXT = 200
 """The default ``maxLength`` for string fields in the spec. It applies to fields that declare no limit."""
 
 FOR_MONKEYS = frozenset({"after", "rest", "manual"})
-"""The schedule keys that apply only to monkeys, not to GameDay objects."""
+"""The schedule keys that apply only to monkeys, not to GameDay resources."""
 
 COLUMNS = (
     ("Phase", "string", ".status.phase", 0),
@@ -45,7 +45,7 @@ def definition() -> dict[str, Any]:
     # with this default, GitOps tools do not consider an object healthy before an agent has seen it
     status = {**_schema(Status), "default": {"observedGeneration": Status().observed_generation}}
     schema = {
-        "description": "A Simian Army game day. It affects nothing outside its namespace.",
+        "description": "A Simian Army game day. Its faults are confined to its namespace.",
         "type": "object",
         "required": ["spec"],
         "properties": {"spec": _schema(GameDaySpec), "status": status},
@@ -71,7 +71,7 @@ def definition() -> dict[str, Any]:
 
 
 def team_rules() -> dict[str, list[dict[str, Any]]]:
-    """Return the RBAC rules of the ``view`` and ``edit`` roles for GameDay objects."""
+    """Return the RBAC rules of the ``view`` and ``edit`` roles for GameDay resources."""
     about = {"apiGroups": [GAME_DAY.group], "resources": [GAME_DAY.plural]}
     return {role: [{**about, "verbs": list(verbs)}] for role, verbs in TEAM_VERBS.items()}
 

@@ -1,4 +1,4 @@
-"""The ``game_day_objects`` section of simian.yaml: what teams may use in their own GameDay objects."""
+"""The ``game_day_objects`` section of simian.yaml: what teams may use in their own GameDay resources."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ KEY = "game_day_objects"
 
 
 class NamedProbe(SteadyStateSection):
-    """A named probe that GameDay objects may refer to."""
+    """A named probe that GameDay resources may refer to."""
 
     FOR_ALL: ClassVar[frozenset[str]] = SteadyStateSection.FOR_ALL | {"namespaces"}
 
@@ -26,7 +26,7 @@ class NamedProbe(SteadyStateSection):
 
 
 class GameDayObjects(Section):
-    """The monkeys, probes and limits for GameDay custom resources, which are ignored unless a monkey is listed."""
+    """The monkeys, probes and limits for GameDay custom resources. GameDays are ignored if ``monkeys`` is empty."""
 
     monkeys: Names = Field(default=(), description="Monkeys that GameDays may run. If empty, GameDays are ignored.")
     probes: Mapping[str, NamedProbe] = Field(default={}, description="Named probes that GameDays may use.")
@@ -60,7 +60,7 @@ class GameDayObjects(Section):
         return {f"{KEY}.probes.{name}": probe for name, probe in self.probes.items()}
 
     def mistakes(self, monkeys: Sequence[Any]) -> Iterator[tuple[str, str, str]]:
-        """Yield an error for each monkey or probe in this section that GameDay objects would not be able to use."""
+        """Yield an error for each configured monkey or probe that a GameDay custom resource cannot use."""
         known = {monkey.name: monkey for monkey in monkeys}
         for number, name in enumerate(self.monkeys):
             where = f"{KEY}.monkeys[{number}]"
@@ -76,7 +76,7 @@ class GameDayObjects(Section):
 
 
 def _leaves_namespace(monkey: Any) -> str:
-    """Explain why GameDay objects cannot use this monkey, or return an empty string if they can."""
+    """Explain why GameDay resources cannot use this monkey, or return an empty string if they can."""
     if monkey.on != "kubernetes":
         return f"runs on {monkey.on}, which has no namespaces"
     if monkey.plugin is None:  # it cannot be loaded, and is disabled

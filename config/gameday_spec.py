@@ -1,4 +1,4 @@
-"""Parse the spec of a GameDay object.
+"""Parse the spec of a GameDay resource.
 
 Cluster tenants write these specs, so a spec can use only the monkeys and probes that simian.yaml allows.
 """
@@ -70,7 +70,7 @@ class ObjectStep(Section):
     )
 
     def as_step(self) -> Step:
-        """Convert this step of a GameDay object to the form that the game day runner uses."""
+        """Convert this step of a GameDay resource to the form that the game day runner uses."""
         return Step(
             name=self.name,
             monkey=self.monkey,
@@ -133,7 +133,7 @@ class GameDaySpec(Section):
 
 
 def read_spec(values: object, namespace: str, settings: Settings) -> GameDaySpec:
-    """Parse and validate the spec of a GameDay object in ``namespace``.
+    """Parse and validate the spec of a GameDay resource in ``namespace``.
 
     Error messages never reveal the names of monkeys or probes that only other namespaces may use.
 

@@ -41,7 +41,7 @@ class WatchEntry(Section):
     def _check_probes(self) -> WatchEntry:
         if not self.steady_state:
             raise LocatedError([("steady_state", "must not be empty", "add a probe")])
-        why = "the probe checks one node, but a workload is not tied to a single node"
+        why = "node probes cannot be used here, because a workload's pods may run on several nodes"
         mistakes = [
             (key, why, "use a query that selects the workload with $namespace and $name")
             for key, probe in keyed("steady_state", self.steady_state).items()
@@ -93,7 +93,7 @@ class Immune(Section):
         default=None,
         gt=timedelta(0),
         le=LONGEST,
-        description="How long to watch the steady state after a workload's pod template changes.",
+        description="How long to watch the steady state after a rollout completes.",
     )
     watch: tuple[WatchEntry, ...] = Field(
         default=(),

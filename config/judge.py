@@ -1,4 +1,4 @@
-"""A monkey's ``judge`` section: compare the pods or instances that a fault affects with their unaffected peers."""
+"""A monkey's ``judge`` section, which compares affected pods or instances with their unaffected peers."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ MemberQuery = Annotated[
 
 
 class JudgeMetric(Section):
-    """A metric used to compare the pods or instances that a fault affects with their unaffected peers."""
+    """A metric that is compared between the affected pods or instances and their unaffected peers."""
 
     name: str = Field(pattern=r"^\S(.{0,58}\S)?$", examples=["latency"], description="Name of the metric in reports.")
     query: MemberQuery | None = Field(
         default=None,
         examples=['max(latency_seconds{pod=~"$members"})'],
         description=(
-            'For `prometheus`: a PromQL query, in which `=~"$members"` selects the pods or instances to measure. '
+            'For `prometheus`: a PromQL query, in which `pod=~"$members"` or similar selects the pods or instances. '
             "Each series is compared separately."
         ),
     )
@@ -92,7 +92,7 @@ class JudgeMetric(Section):
     )
     group: str = Field(
         default="",
-        description="Metrics with the same group name share one weight. By default, each metric has its own weight.",
+        description="Metrics with the same group name share one weight in the score. By default, each has its own.",
     )
     required: bool = Field(
         default=True,
@@ -130,7 +130,7 @@ class JudgeMetric(Section):
         elif not any(MEMBERS in value for value in self.dimensions.values()):
             yield (
                 "dimensions",
-                "no dimension uses $members, so the metric would be compared with itself",
+                "one dimension must be set to $members, or both sides of the comparison would read the same data",
                 "use a setting such as {InstanceId: $members}",
             )
 

@@ -166,7 +166,7 @@ class Section:
     model_fields_set: frozenset[str]
     """The names of the keys that are set explicitly in the file."""
     plugin: Any
-    """In a section that configures a monkey, the monkey instance created during validation. Otherwise None."""
+    """The monkey instance that was created during validation, or None if this section does not configure a monkey."""
 
     def __init__(self, given: frozenset[str]) -> None:
         """Create an empty section for ``config/reading.py`` to fill in. ``given`` names the keys that the file sets."""

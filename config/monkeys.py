@@ -74,7 +74,7 @@ def _parse_days(value: object) -> object:
 
 
 class EachGroup(Section):
-    """How often each workload or other group gets a fault. ``mean`` and ``min`` must use the same unit."""
+    """How often each workload or other group is targeted. ``mean`` and ``min`` must use the same unit."""
 
     mean: Annotated[WholeDays, BeforeValidator(_parse_days)] = Field(
         description="Mean time between two faults in one group, in days or working days."
@@ -182,7 +182,8 @@ class Segment(Section):
         description="Label or AWS tag that targets must match, in the form `KEY=PATTERN`.",
     )
     percent: Percent = Field(
-        default=0, description="Percentage of groups to include. The same groups are selected in every run."
+        default=0,
+        description="Percentage of groups (such as Deployments) to include. The same groups are selected in every run.",
     )
     salt: str = Field(
         default="", description="Arbitrary string. Change it to make `percent` select a different set of groups."
@@ -253,7 +254,7 @@ HINTS = {
         "aws": ("`nodes` is supported only on kubernetes", "on aws, use `names` or `labels` to select instances"),
         "toxiproxy": ("`nodes` is supported only on kubernetes", "use `endpoints` to select proxies"),
     },
-    "zones": {"toxiproxy": ("a proxy has no zone", "use `endpoints` to select proxies")},
+    "zones": {"toxiproxy": ("proxies do not belong to availability zones", "use `endpoints` to select proxies")},
 }
 """The errors to report for unsupported ``select`` keys, as ``{key: {platform: (message, suggestion)}}``."""
 
@@ -293,7 +294,7 @@ class Select(Section):
     names: Annotated[Patterns, Some] = Field(default=(), description="Names of targets.")
     kinds: Annotated[tuple[str, ...], Some] = Field(
         default=(),
-        description="Kinds of target, such as `database` and `cache`, if a fault supports several kinds.",
+        description="Target kinds to select, such as `database` or `cache`, for faults that support several.",
     )
     namespaces: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Namespaces. Kubernetes only.")
     namespace_labels: Query = Field(

@@ -149,7 +149,7 @@ class Kubernetes(Section):
             )
         if self.embedded and self.server:
             problem = (
-                "`server` cannot be set with `embedded: true`, because the embedded cluster's port changes on every "
+                "`server` cannot be set with `embedded: true`, because the simulated cluster's port changes on every "
                 "start"
             )
             raise LocatedError([("server", problem, "remove `server`")])

@@ -26,7 +26,7 @@ from simian_army.config.model import (
     checks_of,
     fields_of,
 )
-from simian_army.core.text import closest, span, suggest, suggest_or_list
+from simian_army.core.text import closest, counted, span, suggest, suggest_or_list
 
 TRUE, FALSE = (1, "1", "on", "t", "true", "y", "yes"), (0, "0", "off", "f", "false", "n", "no")
 """The accepted spellings of ``true`` and ``false``. Words are case-insensitive."""
@@ -285,7 +285,7 @@ def _check_limits(value: Any, field: FieldInfo) -> None:
         if limit is not None and not holds(value, limit):
             raise WrongValue(f"{words} {span(limit) if isinstance(limit, timedelta) else limit}")
     if field.min_length and len(value) < field.min_length:
-        raise WrongValue(f"must have {field.min_length} or more characters")
+        raise WrongValue(f"must be at least {counted(field.min_length, 'character')} long")
     if field.max_length and len(value) > field.max_length:
         unit = "characters" if isinstance(value, str) else "entries"
         raise WrongValue(f"must have at most {field.max_length} {unit}")

@@ -105,7 +105,7 @@ class ForeignLabel(Section):
         wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
         if tool and wider:
             message, hint = (
-                f"{self.key} is not an opt-in to this fault, because {tool} only kills pods",
+                f"{self.key} cannot enable this fault: it is an opt-in for {tool}, which only kills pods",
                 f"use only {', '.join(POD_KILLS)}",
             )
             raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
@@ -150,7 +150,7 @@ class Spare(Section):
 
 
 class Quorum(Section):
-    """Availability rules that ensure a group still has enough healthy pods or instances after a fault stops one."""
+    """Minimum availability: how many of a group's pods or instances must remain healthy during a fault."""
 
     keep: Keep = Field(
         default=Amount(1),
@@ -223,7 +223,7 @@ class Safety(Section):
     )
     budget: FleetBudget = optional_section("Fleet-wide fault limits.")
     min_age: Duration = Field(
-        default=timedelta(0), description="How old a target must be before it can receive a fault."
+        default=timedelta(0), description="Minimum age at which a target becomes eligible for faults."
     )
     protected: Annotated[KubernetesPatterns, AfterValidator(_check_protected)] = Field(
         default=("kube-system", "kube-public", "kube-node-lease"),

@@ -347,7 +347,7 @@ class Settings(Section):
     leader: LeaderSection = optional_section("Leader election.")
     observe: Observe = optional_section("The agent's metrics and health endpoint.")
     notices: tuple[NoticeSection, ...] = Field(default=(), description="Notifications.")
-    watchdog: WatchdogSection = optional_section("Where the watchdog stores its records.")
+    watchdog: WatchdogSection = optional_section("Where the watchdog stores the data that it needs to revert faults.")
     monkeys: tuple[MonkeyEntry, ...] = Field(
         default=(), description="Monkeys to run, each with its faults, targets and schedule."
     )
@@ -477,7 +477,7 @@ class Settings(Section):
             )
             hint = "add `platforms.kubernetes` with a context, or remove this key"
             mistakes += [
-                (f"{section}.namespace", f"{needs} a real (not embedded) Kubernetes cluster", hint)
+                (f"{section}.namespace", f"{needs} a real (not simulated) Kubernetes cluster", hint)
                 for section, namespace, needs in namespaces
                 if namespace
             ]

@@ -106,7 +106,7 @@ class SteadyStateSection(ProbeSection):
 
     @property
     def keys_for_target(self) -> list[str]:
-        """Return the settings that make this probe depend on the target, such as a ``query`` with placeholders."""
+        """Return this probe's target-specific settings, such as a ``query`` that contains placeholders."""
         queries = {"query": [self.query] if self.query else [], "matchers": self.matchers}
         found = [key for key, texts in queries.items() if any(text.names for text in texts)]
         return [*found, *(["node_pressure"] if self.node_pressure else [])]

@@ -81,14 +81,14 @@ class ChaosMonkey:
         return Needs(faults=tuple(dict.fromkeys(weighted.fault for weighted in self._faults)))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:
-        """Return how many of the candidates should get a fault."""
+        """Return how many of the candidates should be targeted."""
         if not self._labels:
             return self._count(candidates, rng)
         labelled = pace_from_labels(candidates)
         return 0 if isinstance(labelled, str) else count_for(labelled.mode)(candidates, rng)
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
-        """Return how often the group should get a fault, according to its kube-monkey labels.
+        """Return how often the group should be targeted, according to its kube-monkey labels.
 
         If the labels are missing or invalid, return a message that explains why the group is skipped. Return None if
         the monkey is not configured to read labels.

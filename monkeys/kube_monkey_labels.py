@@ -1,4 +1,4 @@
-"""Read kube-monkey's workload labels, which set how often a workload gets a fault and how many pods are affected.
+"""Read kube-monkey's workload labels, which set how often a workload is targeted and how many pods are affected.
 
 Tenants write these labels, so every value is validated.
 """
@@ -45,7 +45,7 @@ class LabelledPace(Value):
 
     @property
     def pace(self) -> Pace:
-        """How often the workload gets a fault: once every ``mean_days`` working days, on average.
+        """How often the workload is targeted: once every ``mean_days`` working days, on average.
 
         If a fault falls on a day when the monkey does not run, it is skipped rather than postponed.
         """
@@ -58,7 +58,7 @@ class LabelledPace(Value):
 
 
 def pace_from_labels(members: Sequence[Target]) -> LabelledPace | str:
-    """Read a group's fault settings from its kube-monkey labels, or return the reason why it gets no faults."""
+    """Read a group's fault settings from its kube-monkey labels. If the group must be skipped, return the reason."""
     answers = list(dict.fromkeys(_read_labels(target) for target in members))
     problem = next((answer for answer in answers if isinstance(answer, str)), "")
     if problem or not answers:

@@ -41,7 +41,7 @@ class LatencyMonkey:
         return Needs(faults=(self._fault,))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:
-        """Return how many of the candidates should get a fault."""
+        """Return how many of the candidates should be targeted."""
         return self._count(candidates, rng)
 
     def propose(self, candidates: Sequence[Target], rng: Random) -> Iterable[Fault]:

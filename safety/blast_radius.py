@@ -17,14 +17,14 @@ from simian_army.safety.opt_in import ForeignLabel, consent
 from simian_army.safety.protected import protection
 
 LISTED = 3
-"""The maximum number of workloads listed in a denial message; the rest are only counted."""
+"""The maximum number of workloads listed in a denial message. The rest appear as a count."""
 
 ALL_OPT_IN = Fix("other", "ask the owners of these workloads to opt in, or choose another target")
 CHOOSE_ANOTHER = Fix("other", "choose another target: a fault on this one would affect pods in a protected namespace")
 
 
 class BlastRadiusGuard(Value):
-    """Deny faults that indirectly affect something that is protected or has not opted in.
+    """Deny faults whose side effects would reach a resource that is protected or has not opted in.
 
     No opt-in is needed for static pods, finished pods, or DaemonSet pods that the fault leaves running.
 

@@ -29,7 +29,7 @@ tolerance, `cooldown: 1h` would deny every other run of a monkey with `every: 1h
 """
 
 LISTED = 5
-"""The maximum number of groups that a ``max_percent`` denial lists; the rest are only counted."""
+"""The maximum number of groups that a ``max_percent`` denial lists. The rest appear as a count."""
 
 LABELS = {"zone": "topology.kubernetes.io/zone", "region": "topology.kubernetes.io/region"}
 """The Kubernetes labels that hold a node's zone and region."""
@@ -72,7 +72,7 @@ class BudgetGuard(Value):
         return Verdict(self.name, not full, reason, final=any(count.final for count in full), fix=fix, key=keys)
 
     def looks_back_to(self, now: datetime) -> datetime:
-        """Return the start of the longest period over which any limit counts faults."""
+        """Return the earliest time from which fault history is needed to check the limits."""
         budgets = (self.fleet, *self.monkeys.values())
         return min((start for limits in budgets for start in limits.since(now, self.week)), default=now)
 
@@ -144,7 +144,7 @@ class Limits(Value):
     cooldown: Gap | None = None
 
     def since(self, now: datetime, week: WorkingWeek) -> Iterator[datetime]:
-        """Yield how far back each configured time-based limit looks, such as ``now`` minus an hour for ``per_hour``.
+        """Yield the start of each time-based limit's window. For ``per_hour``, this is one hour before ``now``.
 
         The time-based limits are ``per_hour``, ``per_day`` and ``cooldown``.
         """
@@ -420,7 +420,7 @@ class BudgetCounter(Value):
 
 
 def late_start(period: timedelta) -> timedelta:
-    """Return how early a fault may start before a cooldown or rate-limit period has fully elapsed.
+    """Return the tolerance for a cooldown or rate limit. A fault may start this long before the period has elapsed.
 
     This tolerance allows for small scheduling delays. It is ``LATE_START`` or 5% of the period, whichever is shorter.
     """

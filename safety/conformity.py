@@ -14,7 +14,7 @@ from simian_army.core.text import join_first
 from simian_army.core.values import Value
 
 LISTED = 5
-"""The maximum number of problems listed in a denial message; the rest are only counted."""
+"""The maximum number of problems listed in a denial message. The rest appear as a count."""
 
 
 class RuleChecker(Value):

@@ -17,7 +17,7 @@ KEYS = {"kubernetes": "cluster_uid", "aws": "accounts", "toxiproxy": "endpoints"
 """For each platform, the key under ``platforms.<name>`` that identifies where faults may be injected."""
 
 PLACES = {"kubernetes": "cluster", "aws": "account", "toxiproxy": "server"}
-"""The word that messages use for the place where each platform's faults are injected, such as "cluster"."""
+"""The noun that messages use for each platform's environment, such as "cluster" for Kubernetes."""
 
 
 def setting_for(platform: str, *names: str) -> str:
@@ -57,7 +57,7 @@ class IdentityGuard(Value):
             return self._denied(f"connected to {identity.platform}, but the target is on {platform}")
         if identity.embedded:
             return Verdict(
-                self.name, allowed=True, reason=f"not applicable: {identity.endpoint} is an embedded simulator"
+                self.name, allowed=True, reason=f"not applicable: {identity.endpoint} is a built-in simulator"
             )
         server = self.servers.get(platform, "")
         if server and not is_same_server(identity.endpoint, server):

@@ -127,7 +127,7 @@ class MyselfGuard(Value):
         return Verdict(self.name, allowed=False, reason=part, fix=FIX) if part else OTHER
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return True if the target must be checked individually, because it is part of Simian Army.
+        """Return True if the target is part of Simian Army. Such a target cannot reuse the verdict for its peers.
 
         Otherwise, the guard's verdict can be shared with other pods or instances in the same group.
         """

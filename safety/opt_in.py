@@ -207,7 +207,10 @@ def _label_meant(key: str, use: str, fault: str) -> str:
 
 
 def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, ForeignLabel]) -> LevelConsent | None:
-    """Decide the opt-in from one object's labels, ignoring the opt-out label. Return None if no label is relevant."""
+    """Determine whether one object's labels opt it in to faults.
+
+    The opt-out label is ignored here. Return None if no label applies.
+    """
     value = labels.get(keys.use)
     if value is not None and value != "enabled":
         return LevelConsent(False, keys.use, value, _explain_value(value), keys.use)  # noqa: FBT003 - built 10,000 times a run

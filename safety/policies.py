@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.policy_violations import PolicyResults
 
 LISTED = 5
-"""The maximum number of violations listed in a denial message; the rest are only counted."""
+"""The maximum number of violations listed in a denial message. The rest appear as a count."""
 
 GENERATED = re.compile(r"(.+)-(?:\d+|[bcdfghjklmnpqrstvwxz2456789]{4,10})")
 """Matches a generated pod, ReplicaSet or Job name: the owner's name, then a number or a vowel-free random suffix."""

@@ -27,7 +27,7 @@ INDEX = "apps.kubernetes.io/pod-index"
 
 STATEFUL = "StatefulSet"
 LISTED = 10
-"""The maximum number of reasons listed in a denial; the rest are only counted."""
+"""The maximum number of reasons listed in a denial. The rest appear as a count."""
 
 
 class Refusal(Value):
@@ -76,7 +76,7 @@ class SparedMembers(Value):
         return cls(query, ordinal_zero, compile_query(query) if query.strip() else _matches_nothing)
 
     def why(self, target: Target, health: Health | None = None) -> str:
-        """Explain why faults must never stop this target, or return an empty string if they may stop it.
+        """Return the reason why this target is protected from being stopped, or an empty string if it is not protected.
 
         ``health`` supplies the ordinal of a StatefulSet's first pod.
         """
@@ -115,7 +115,7 @@ class _Group(Value):
         return cls(name, noun, is_whole_group(target) and target.group == name)
 
     def fewer_at_once(self, count: int) -> Fix:
-        """Return advice for the user when a fault would stop ``count`` pods or instances at once, which is too many."""
+        """Suggest a fix for a fault that would stop too many pods or instances (``count``) at the same time."""
         if self.is_target or self.noun != "pods":
             return Fix("other", f"configure the fault to stop fewer than {count} {self.noun} of {self.name} at a time")
         return Fix(
@@ -124,7 +124,7 @@ class _Group(Value):
 
 
 class QuorumGuard(Value):
-    """Deny faults that would leave a group with too few ready replicas, or that affect an already degraded group.
+    """Deny faults that affect a degraded group, or that would leave a group with too few ready replicas.
 
     Args:
         stops: what each fault kind makes unavailable: its target (``TARGET``), everything else that it affects
@@ -153,7 +153,7 @@ class QuorumGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny the fault if it would break a ``safety.quorum`` rule, for example by leaving too few pods ready.
 
-        The denial lists each broken rule, with the actual count and the limit.
+        The denial lists each violated rule, with the actual count and the limit.
         """
         kind, target = scene.fault.kind, scene.fault.target
         stops_by = self.stops_by.get(kind)
@@ -300,7 +300,7 @@ class QuorumGuard(Value):
 
 
 def goes(other: Target) -> bool:
-    """Return whether a fault costs a workload one of its replicas by affecting the pod or instance ``other``.
+    """Return True if the fault makes ``other``, a pod or instance, unavailable to its workload.
 
     For example, ``other`` may be a pod on a node that is being drained. Return False if it belongs to no workload, is
     already terminating or will keep running.

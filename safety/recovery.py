@@ -1,4 +1,4 @@
-"""The ``recovery`` guard: after a failed run, the affected groups get no faults until `simian analyse` is run."""
+"""The ``recovery`` guard: a failed run blocks faults on the affected groups until a user runs `simian analyse`."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def _describe_runs(bad_runs: Sequence[tuple[Attempt, StoppedGroup]]) -> str:
 
 
 def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
-    """Return a message that lists the workloads where faults are blocked after a failed run, since when, and why."""
+    """Return a message that names the workloads blocked by a failed run, with the time and cause of the failure."""
     since = f"{stopped.since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)

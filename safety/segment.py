@@ -99,7 +99,7 @@ def share(fleet: str, salt: str, group: str) -> float:
 @lru_cache(maxsize=256)
 def _unrestricted(guard: str, entry: str, *, has_zones: bool = False) -> Verdict:
     key = "segment.zones" if guard == ZONE else "segment"
-    found = f"the segment for monkey {entry} restricts only zones" if has_zones else f"monkey {entry} has no {key}"
+    found = f"monkey {entry} sets only segment.zones" if has_zones else f"monkey {entry} has no {key}"
     return Verdict(guard, allowed=True, reason=f"not applicable: {found}")
 
 

@@ -37,7 +37,7 @@ class SelectQueries(Value):
 
 
 class SelectGuard(Value):
-    """Deny faults on targets that the monkey's `select` excludes but that the platform's API cannot filter out.
+    """Deny faults on targets that fail a `select` condition which the platform's API cannot evaluate.
 
     For example, the Kubernetes API cannot filter by annotation or by age. ``monkeys`` maps each monkey's name to its
     criteria.

@@ -32,15 +32,15 @@ class SkewGuard(Value):
         """Compare the clocks, reporting both times and their difference. Deny if the server's time is unknown."""
         identity, platform = scene.identity, scene.fault.target.platform
         if identity is None or identity.clock is None:
-            where = identity.endpoint if identity else platform
-            return self._denied(platform, f"cannot check the clock skew: {where} sent no Date header", ANSWER)
+            why = f"{identity.endpoint} sent no Date header" if identity else f"the time on {platform} is unknown"
+            return self._denied(platform, f"cannot check the clock skew: {why}", ANSWER)
         reading = identity.clock
         if reading.age > LONGEST_AGE:
             reason = f"the clock of {identity.endpoint} was last read {_seconds(reading.age)} ago"
             return self._denied(platform, f"{reason}; the limit is {_seconds(LONGEST_AGE)}", ANSWER)
         if reading.doubt > self.limit:  # ``doubt`` is half the round-trip time
             took = f"{identity.endpoint} took {_seconds(2 * reading.doubt)} to respond"
-            reason = f"cannot verify that the clock skew is within {_seconds(self.limit)}: {took}"
+            reason = f"{took}, which is too slow to verify that the clock skew is within {_seconds(self.limit)}"
             return self._denied(platform, reason, ANSWER)
         difference = reading.ours - reading.theirs
         reason = f"{_describe(reading, identity.endpoint)}; the limit is {_seconds(self.limit)}"

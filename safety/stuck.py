@@ -14,9 +14,9 @@ from simian_army.core.values import Value
 from simian_army.safety.budget import in_group
 
 LISTED = 5
-"""The maximum number of faults listed in a denial message; the rest are only counted."""
+"""The maximum number of faults listed in a denial message. The rest appear as a count."""
 
-NONE_STUCK = Verdict("stuck", allowed=True, reason="no earlier fault is stuck after a failed revert")
+NONE_STUCK = Verdict("stuck", allowed=True, reason="there are no unresolved revert failures")
 
 
 class StuckGuard(Value):

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.webhooks import WebhookServices
 
 LISTED = 10
-"""The maximum number of pods listed in a denial message; the rest are only counted."""
+"""The maximum number of pods listed in a denial message. The rest appear as a count."""
 
 TEMPLATE = "PodTemplate"
 """The ``kind`` of the entry in ``Target.levels`` that holds the labels of a workload's pod template."""

@@ -1,4 +1,4 @@
-"""Pacing: choose the runs in which a target group is due for a fault, so that faults occur at the configured rate.
+"""Pacing: decide which runs may target each workload, so that faults occur at the configured rate.
 
 A *fire* is a scheduled run of a monkey. A *pace* is an average rate, such as one fault every 5 working days.
 
@@ -82,7 +82,7 @@ class Pacing(Value):
         return Turn(run, day, fires.index(run.at), len(fires), self._no_working_day(day))
 
     def reason_to_skip(self, turn: Turn | None, group: str, pace: Pace) -> str:
-        """Return why this run should skip the workload ``group``, or an empty string if it should get a fault.
+        """Return why this run should skip the workload ``group``, or an empty string if it should be targeted.
 
         Runs skip a workload at random, so that on average it gets faults at the rate given by ``pace``.
 

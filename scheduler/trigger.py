@@ -40,7 +40,7 @@ EARLY = timedelta(milliseconds=50)  # how early a job may start and still count 
 HEARTBEAT_INTERVAL = 1.0  # seconds
 
 FireTimes = Callable[[datetime], Iterator[datetime]]
-"""A function that takes a time and yields a monkey's scheduled run times after it."""
+"""A function that yields a monkey's scheduled run times after a given time."""
 
 
 class Callbacks(Value):

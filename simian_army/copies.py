@@ -38,7 +38,7 @@ def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) 
     generation = deployment["metadata"].get("generation")
     if isinstance(generation, int) and (not isinstance(observed, int) or observed < generation):
         detail = (
-            "the annotation that marks the fault was removed, but the Deployment controller has not observed the "
+            "the fault's annotation was removed, but the Deployment controller has not observed the "
             "change yet and may still copy the annotation to a ReplicaSet"
         )
         return Evidence(holds=False, detail=detail, under_way=True)

@@ -1,4 +1,4 @@
-"""Detect patches and other changes in kustomization files, which cannot be checked without running kustomize."""
+"""Detect patches and other changes in kustomization files. Their effect is unknown unless kustomize is run."""
 
 from __future__ import annotations
 

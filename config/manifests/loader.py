@@ -1,4 +1,4 @@
-"""Parse YAML the way kubectl does, into plain values that record their line numbers."""
+"""Parse YAML the way kubectl does, and record line numbers for use in error messages."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ MEMBER = "aws:autoscaling:groupName"
 OPT_IN = "simian-army/chaos"
 
 GRACE = 300
-"""The health check grace period, in seconds, to suggest for an Auto Scaling Group unless it has a longer one."""
+"""The minimum health check grace period to recommend for an Auto Scaling Group, in seconds."""
 
 
 def check_group_zones(target: Target) -> Problem | None:
@@ -217,7 +217,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         instance(
             "instance-age",
             "info",
-            "The instance was launched long ago, so a replacement might fail to start.",
+            "The instance is old, so there is no recent evidence that a replacement would start.",
             expected.check_age,
             facts=("ageDays",),
         ),

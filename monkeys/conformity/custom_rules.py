@@ -20,7 +20,7 @@ NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
 def rules_of_configuration(validations: object, taken: Collection[str] = ()) -> tuple[Rule, ...]:
-    """Build a rule from each expression under ``with.validations``. ``taken`` lists the rule names already in use.
+    """Build a rule from each expression in the ``with.validations`` setting. ``taken`` lists the names already in use.
 
     Raises:
         ParameterError: an entry is invalid.

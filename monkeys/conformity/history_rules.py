@@ -88,7 +88,7 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         if clean and clean.days < untested_days:
             return None
         last = (
-            f"last passed: {describe_fault(clean)}" if clean else f"no passing test in the {HISTORY_DAYS}-day history"
+            f"last passed: {describe_fault(clean)}" if clean else f"no test has passed in the last {HISTORY_DAYS} days"
         )
         return Problem(
             f"the workload has opted in to faults, but has not passed a test in {untested_days} days ({last}); "

@@ -57,7 +57,7 @@ class Spread(Value):
 
     @property
     def is_uneven(self) -> bool:
-        """True if the fullest node or zone has more pods than an even spread would give it."""
+        """True if the pods are unevenly spread, so that one node or zone has more than its share."""
         return len(self.pods[self.fullest]) > -(-len(self.ready) // (len(self.pods) + self.others))
 
 

@@ -1,4 +1,4 @@
-"""Report whether a workload that satisfies a conformity rule has actually survived losing a pod, node or zone."""
+"""Check the fault history for evidence that a workload can survive the loss of a pod, node or zone."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def describe_fault(fault: PastFault) -> str:
 
 
 def _is_spread(rule: Rule, target: Target) -> bool:
-    """Return whether the workload would have any pods left after the failure that ``rule`` protects against.
+    """Return True if some pods would survive the failure that ``rule`` is about, such as the loss of a node.
 
     That failure is the loss of one pod, node or zone, as given by ``rule.survives``.
     """

@@ -32,7 +32,7 @@ def change_pods(target: Target, detail: str, change: Json, parts: tuple[str, ...
     merged by name.
 
     Applying the patch triggers a rollout. The command is omitted if that rollout would replace the only pod, or all
-    pods at once, because that causes downtime and may lose data.
+    pods simultaneously, because that causes downtime and may lose data.
     """
     pods, at_once = replicas_of(target), target.facts.get(AT_ONCE)
     if target.kind != "daemonset" and pods and pods in (1, at_once):

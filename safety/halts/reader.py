@@ -161,14 +161,14 @@ class HaltReader(Struct):
     def _unknown_halt(self, source: HaltSource, why: str, scopes: frozenset[str]) -> Halt:
         reason = f"{source.where} cannot be read, so faults are halted as a precaution: {why}"
         place = ", ".join(sorted(scopes)) if source.platform else ""
-        advice = "make sure that the halt source can be read"
+        advice = "restore read access, so that halts can be checked"
         if not isinstance(source, BrokenSource):  # a placeholder has no command that could be run
             advice += f". If a halt is set there and is no longer needed, lift it with `{source.command(place)}`"
         return Halt("nobody", reason, self.clock.now(), source.name, place, advice, doubt=True)
 
 
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
-    """Return the scopes to read from one halt source, to find out whether ``scopes`` (namespaces) are halted.
+    """Work out which scopes (namespaces) to query in a halt source, given the ``scopes`` that the caller needs.
 
     A fleet-wide source is always relevant, so the result is ``FLEET``. For a per-namespace source, the result is
     ``scopes`` if the source belongs to ``platform``, and empty otherwise.

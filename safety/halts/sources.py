@@ -1,4 +1,4 @@
-"""The ``HaltSource`` protocol, which represents a place where a halt can be set, and two implementations.
+"""The ``HaltSource`` protocol and two of its implementations. A halt source is a place where a halt can be set.
 
 ``LedgerSource`` reads halts from the ledger. ``BrokenSource`` is a placeholder for a source that cannot be used.
 """

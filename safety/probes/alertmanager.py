@@ -18,7 +18,7 @@ from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult, fi
 NO_ALERT = Limit("no alert", high=0, unit="alerts")
 
 LISTED = 3
-"""The maximum number of alerts listed in a result; the rest are only counted."""
+"""The maximum number of alerts listed in a result. The rest appear as a count."""
 
 
 class _Alert(Struct):

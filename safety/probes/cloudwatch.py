@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 NO_ALARM = Limit("no alarm", high=0, unit="alarms")
 
 LISTED = 3
-"""The maximum number of alarms listed in a result; the rest are only counted."""
+"""The maximum number of alarms listed in a result. The rest appear as a count."""
 
 
 class CloudWatchProbe(Value):
@@ -45,7 +45,7 @@ class CloudWatchProbe(Value):
         return f"cloudwatch {', '.join(self.patterns)}"
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return a request to check the alarms. ``target`` is ignored, because the alarms are always the same."""
+        """Return a request to check the alarms. ``target`` is ignored, because all targets share the same alarms."""
         del target  # the alarms are the same for all targets
         key = ("cloudwatch", *self.patterns, "", *self.scopes, str(self.insufficient))
         return ProbeRequest(key, self.where, self.timeout, self._check, NO_ALARM)
@@ -107,7 +107,7 @@ class CloudWatchMetricProbe(Value):
         return f"{name} ({dimensions})" if dimensions else name
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return a request to check the metric. ``target`` is ignored, because the metric is always the same."""
+        """Return a request to check the metric. ``target`` is ignored, because all targets share the same metric."""
         del target  # the metric is the same for all targets
         limit = Limit(limits_in_words(self.least, self.most), self.least, self.most)
         key = ("cloudwatch_metric", self.where, *self.scopes, f"{self.least} {self.most} {self.missing}")

@@ -20,7 +20,7 @@ FRESH = 3.0
 RENEW = 1.0
 """The interval, in seconds, at which a check is repeated while a fault is active."""
 KEPT = 10.0
-"""The maximum age, in seconds, of a cached probe result that is returned while a refresh runs in the background."""
+"""How long a cached probe result may still be used while it is being refreshed, in seconds."""
 FORGET = 60.0
 """Seconds after which a result is removed from the cache."""
 THREADS = 8
@@ -88,7 +88,7 @@ class ProbeRunner(Struct):
             self._waiting.clear()
 
     def _fresh(self, request: ProbeRequest) -> ProbeResult | PendingProbe:
-        """Return a result that is at most ``FRESH`` seconds old, or else the pending check to wait for."""
+        """Return the cached result if it is at most ``FRESH`` seconds old. Otherwise, return the pending check."""
         now = self.clock.monotonic()
         with self._lock:
             cached = self._results.get(request.key)

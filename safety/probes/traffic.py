@@ -87,7 +87,7 @@ def find_traffic(
         found = find_address(cluster, target)
         if isinstance(found, ServiceAddress) and embedded and not ip_address(found.ip).is_loopback:
             # The embedded cluster makes up its addresses, so this one may belong to a real host on the local network.
-            found = Reason(Code.NO_SERVICE, "the embedded cluster has no real containers to send requests to")
+            found = Reason(Code.NO_SERVICE, "the simulated cluster has no real containers to send requests to")
         if isinstance(found, Reason):
             yield replace(found, text=f"{group}: {found}")
         else:

@@ -44,7 +44,7 @@ class BlackoutTimes(Protocol):
         ...
 
     def describe(self, moment: datetime, zone: ZoneInfo) -> str:
-        """Return text that identifies this window or calendar, and its blackout that is in effect at ``moment``."""
+        """Describe this window or calendar for use in messages, including the blackout that is active at ``moment``."""
         ...
 
 

@@ -80,7 +80,9 @@ class CalendarEvents(Value):
         return [event for event in self._month(moment.year, moment.month, zone) if event.start <= moment < event.end]
 
     def covered_until(self, moment: datetime, zone: ZoneInfo) -> datetime:
-        """Return the end of the unbroken run of events that covers ``moment``, or ``moment`` if no event covers it.
+        """Return when the event at ``moment`` ends, including any overlapping or back-to-back events.
+
+        Return ``moment`` if no event is in progress.
 
         Only events that overlap the month of ``moment`` are considered.
         """

@@ -205,7 +205,7 @@ class Fetch(Struct):
 
     @property
     def blocks_others_for(self) -> float:
-        """The number of seconds after ``started`` during which no other fetch may start."""
+        """The minimum time between the start of this fetch (``started``) and the start of the next one, in seconds."""
         if not self.done.is_set():
             return HUNG_AFTER
         return RETRY_DELAY if self.error else 0.0

@@ -212,7 +212,7 @@ OTHER_COUNTRY_NAMES = {
     "wales": "{country: GB, subdivision: WLS}",
     "northernireland": "{country: GB, subdivision: NIR}",
 }
-"""Maps names that users may enter instead of an ISO country code to the value that the error message suggests.
+"""Suggested corrections for common country names that are not valid ISO codes.
 
 It covers informal names (``holland``), parts of the UK (``wales``) and Olympic codes (``ger``).
 """

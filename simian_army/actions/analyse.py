@@ -39,7 +39,7 @@ def record_analysis(context: Context, run: Run, causes: Sequence[CauseRow], note
 def blocking_faults(context: Context) -> list[Attempt]:
     """Return the faults whose runs failed and have not been analysed yet.
 
-    The affected workloads get no new faults until a user records the cause with `simian analyse`.
+    The affected workloads are excluded from faults until a user records the cause with `simian analyse`.
     """
     return [attempt for attempt in context.ledger.attempts(context.clock.now()) if attempt.stopped]
 

@@ -44,7 +44,7 @@ class RbacRequest(Value):
 def manifests(loaded: LoadedConfig, request: RbacRequest, accounts: Sequence[Account]) -> list[dict[str, Any]]:
     """Return the manifests of the service accounts, and of the minimal roles and bindings that they need.
 
-    If the fleet uses GameDay objects, the result also includes the CustomResourceDefinition, and ClusterRoles that an
+    If the fleet uses GameDay resources, the result also includes the CustomResourceDefinition, and ClusterRoles that an
     administrator can bind to teams.
 
     Raises:

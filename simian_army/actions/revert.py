@@ -106,8 +106,8 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
 
 
 def also_reverted(event: AuditEvent) -> str:
-    """Return a message that an orphaned fault from another run was reverted along with the requested ones."""
-    return f"also reverted: {target_name(event)} (run {event.run}), because no process was managing that fault"
+    """Return a message saying that another run's orphaned fault was also reverted."""
+    return f"also reverted: {target_name(event)} (run {event.run}), because that fault was orphaned"
 
 
 def _ask_agent(context: Context, run: str, reason: str) -> Reverted:
@@ -199,7 +199,9 @@ def revert_without_ledger(
         if not found.orphans and (problem := context.ledgerless_revert.wrong_cluster()):
             return LeftWithoutLedger([], [*found.doubts, problem], [])
         if run and not found.orphans and not found.doubts:
-            raise NothingHeld(f"no watchdog record or fault mark (annotation or tag) was found for run {run}")
+            raise NothingHeld(
+                f"run {run} was not found in the watchdog's records, or in any target's annotations or tags"
+            )
         unwritten: set[str] = set()
 
         def reverted(fault: RevertedFault) -> None:

@@ -36,7 +36,7 @@ def still_open(fault: Fault, run: str, reason: str) -> str:
 
 
 def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
-    """Return a message for each fault that the agent failed to revert because it is connected to the wrong place.
+    """Describe each fault that the agent could not revert because it is in another cluster, account or server.
 
     Such a fault was injected in a different cluster, account or server.
 

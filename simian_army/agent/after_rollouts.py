@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from simian_army.agent.agent import Agent
 
 MAX_AGE = 5.0
-"""Seconds for which this task reuses the last list of workload revisions, even one that the immune system read."""
+"""How long the list of workload revisions is cached, in seconds. The rollout monitor (``immune``) shares this cache."""
 
 CONTROLLER_DELAY = timedelta(minutes=1)
-"""A revision that appears this soon after a fault on its workload begins or ends is attributed to that fault."""
+"""The time window in which a new revision is assumed to be caused by the start or end of a fault on the workload."""
 
 LONGEST_ROLLOUT = timedelta(hours=1)
 """The longest time that a rollout is assumed to take.

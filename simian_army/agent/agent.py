@@ -52,7 +52,7 @@ ANNOUNCEMENTS_INTERVAL = 5.0
 """Seconds between checks for runs that must be announced."""
 
 GAME_DAYS_INTERVAL = 1.0
-"""Seconds between checks of the GameDay objects that are running."""
+"""Seconds between checks of the GameDay resources that are running."""
 
 
 class Trigger(Protocol):
@@ -96,7 +96,7 @@ class Agent(Struct):
     - ``make_immune_system``: creates the task that monitors workloads after faults and rollouts.
     - ``make_rollout_watcher``: creates the task that runs monkeys after rollouts.
     - ``make_announcer``: creates the task that notifies the targets' owners before runs.
-    - ``game_days``: runs GameDay objects.
+    - ``game_days``: runs GameDay resources.
     """
 
     entries: Mapping[str, ConfiguredMonkey]

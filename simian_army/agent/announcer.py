@@ -54,13 +54,13 @@ If half of the monkey's notice period (``announce``) is shorter, that limit appl
 """
 
 COUNTED = timedelta(hours=1)
-"""How much of the schedule leading up to a run is simulated in order to predict that run's targets.
+"""How far back the simulation of the schedule starts when a run's targets are predicted.
 
 Earlier runs affect the choice of targets, but simulating all of them would be slow for monkeys that run frequently.
 """
 
 BEGUN = frozenset({Phase.SKIPPED, Phase.FIRED})
-"""A run with an event in one of these phases has already started or been skipped, so it needs no announcement."""
+"""The event phases that show that a run has already started or been skipped, and so needs no announcement."""
 
 NAMED = 3
 """The maximum number of workloads that a message lists."""
@@ -122,7 +122,7 @@ class Announcer(Struct):
             return True
         if at - now < length - min(MAX_DELAY, length / 2):
             reason = self._problems.pop(
-                (name, at), f"there was no leader when the notification was due, {span(length)} before the run"
+                (name, at), f"no agent was active to send the notification {span(length)} before the run"
             )
             self._drop(run, f"the targets' owners could not be notified in time: {reason}")
             return True

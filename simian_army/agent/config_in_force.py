@@ -1,4 +1,4 @@
-"""Publish and look up the leader's active configuration, which may differ from the file that a command has loaded."""
+"""Publish and look up the configuration that the leader is using. It may differ from a CLI command's local file."""
 
 from __future__ import annotations
 

@@ -130,16 +130,16 @@ def _describe_mark(platform: Platform, fault: Fault, run: str) -> str:
     try:
         marks = [mark for target, mark in platform.marked() if target.id == fault.target.id]
     except SimianError as error:
-        return f"the target's fault mark (annotation or tag) could not be read: {error}"
+        return f"the target's fault annotation or tag could not be read: {error}"
     if not marks:
-        return "the target has no fault mark (annotation or tag) from this fleet"
+        return "the target has no fault annotation or tag from this fleet"
     mark = marks[0]
     if mark is None:
-        return "the target's fault mark (annotation or tag) is malformed or is not signed with the configured key"
+        return "the target's fault annotation or tag is malformed or is not signed with the configured key"
     return (
-        "the target still has this run's fault mark (annotation or tag)"
+        "the target still has this run's fault annotation or tag"
         if mark.run == run
-        else f"the target has a fault mark (annotation or tag) from another run ({mark.run})"
+        else f"the target has a fault annotation or tag from another run ({mark.run})"
     )
 
 

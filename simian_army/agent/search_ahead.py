@@ -50,7 +50,7 @@ class SearchAhead(Struct):
     _searching: set[str] = field(default_factory=set)  # the names of monkeys
 
     def begin(self, name: str, at: datetime) -> None:
-        """Start a background search for candidate targets, for monkey ``name`` to use when it runs at time ``at``."""
+        """Start searching in the background for the targets of monkey ``name``, whose run is scheduled for ``at``."""
         now = self.clock.monotonic()
         # Iterate over a copy, because `found` can remove entries from another thread.
         self._begun = {run: search for run, search in self._begun.copy().items() if now - search.since < MAX_AGE}

@@ -55,7 +55,7 @@ class SingleFaultMonkey(Value):
         return self.monkey.want(candidates, rng)
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
-        """Ask the wrapped monkey how often to inject faults into the workload whose pods or instances are ``members``.
+        """Return the wrapped monkey's fault frequency for a workload. ``members`` are its pods or instances.
 
         The result is a rate, a message that explains why the workload is skipped, or None if no rate is configured.
         """

@@ -84,7 +84,7 @@ def only_namespaces(loaded: LoadedConfig) -> tuple[str, ...] | None:
 
 
 def needs_zones(settings: Settings) -> bool:
-    """Return True if the configuration selects targets, or limits faults, by zone, region or node."""
+    """Return True if any selector or fault limit in the configuration refers to zones, regions or nodes."""
     budgets = (settings.safety.budget, *(monkey.budget for monkey in settings.monkeys))
     return (
         any(budget.per_zone is not None or budget.per_region is not None for budget in budgets)

@@ -38,7 +38,7 @@ NAMED = 5
 
 
 def game_day_controller(app: App) -> Controller | None:
-    """Return the controller for GameDay objects.
+    """Return the controller for GameDay resources.
 
     Return None if no cluster is configured, or if ``game_day_objects.monkeys`` is empty.
     """
@@ -98,7 +98,7 @@ class _Leader(Value):
 
     def give_up(self, day: str) -> None:
         with suppress(AlreadyLed):  # its leader was only slow, and has ended it
-            self.leader.give_up(day, partial(self._executor, ""), "the agent that ran the game day has stopped")
+            self.leader.give_up(day, partial(self._executor, ""), "the agent that was running the game day has stopped")
 
     def _executor(self, namespace: str, log: GameDayLog) -> LocalExecutor:
         app = self.app

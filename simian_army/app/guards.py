@@ -68,7 +68,7 @@ class GuardInputs(Value):
 
     @property
     def own_opt_in(self) -> Mapping[str, bool]:
-        """For each fault kind, whether a target must opt in to that fault specifically, with a separate label."""
+        """Maps each fault kind to whether it requires its own opt-in label."""
         return LazyMapping(self.kinds, lambda name: bool(self.kinds.options[name].own_opt_in))
 
     @property

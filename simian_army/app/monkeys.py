@@ -100,7 +100,7 @@ def _load_monkey(
 def selectors_of(
     section: schema.MonkeyEntry, fleet: Sequence[schema.MonkeyEntry]
 ) -> tuple[tuple[Selector, ...], tuple[str, ...]]:
-    """Return the selectors that find a monkey's targets, and the target kinds that the monkey can do without.
+    """Return the selectors that find a monkey's targets, and the target kinds that are optional.
 
     If one of those optional kinds cannot be listed, a run continues with the other kinds.
 
@@ -152,7 +152,7 @@ def schedule_of(section: schema.Schedule, week: WorkingWeek) -> Schedule:
 def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
     """Return the object that decides which groups (workloads) are due for a fault in each run.
 
-    It applies to monkeys with the ``each_group`` setting, which specifies how often each group gets a fault.
+    It applies to monkeys with the ``each_group`` setting, which specifies how often each group is targeted.
 
     Raises:
         ConfigError: a monkey's ``each_group`` conflicts with its schedule, or with per-target frequencies.

@@ -45,7 +45,8 @@ def analyse(
 ) -> int:
     """Record why a run failed and how to fix it. This unblocks faults and releases for the run's workload.
 
-    Until the run is analysed, the workload gets no more faults, and `simian ready` blocks its release. The command asks
+    Until the run is analysed, the workload is excluded from faults, and `simian ready` blocks its release. The command
+    asks
     "why?" up to five times, and for each cause asks for a remedy and its owner. `simian report --since` lists the
     remedies until you close them with --done.
     """
@@ -79,7 +80,7 @@ def _record_analysis(context: Context, run: Run, whys: Sequence[Mapping[str, str
         other = still_stopped.get(group)
         output.say(f"  {group} {f'is still blocked by run {other}' if other else 'is eligible for faults again'}")
     if not groups:
-        output.say("  this run did not block any workload")
+        output.say("  this run was not blocking faults on any workload")
     _print_remedies(context, run)
 
 
@@ -115,7 +116,9 @@ def _find_run(context: Context, run: str, stopped: Sequence[Attempt]) -> Run:
     waiting = sorted({attempt.run for attempt in stopped})
     if not run:
         listed = " or ".join(f"`{simian('analyse {}', each)}`" for each in waiting)
-        raise UsageError(f"specify the failed run: {listed}" if waiting else "no failed run needs an analysis")
+        raise UsageError(
+            f"specify the failed run: {listed}" if waiting else "there are no failed runs awaiting analysis"
+        )
     event = next(iter(context.ledger.query(run=run)), None)
     if event:
         return Run(run, event.entry, event.at, "")

@@ -322,7 +322,7 @@ def _configuration_text(event: AuditEvent) -> str:
 def _end_text(event: AuditEvent) -> str:
     """Describe how a fault ended without a revert."""
     data = EndData.of(event)
-    return f"force-closed: {data.reason}" if data.is_forced else f"the fault is over: {data.detail}"
+    return f"force-closed: {data.reason}" if data.is_forced else f"the fault has ended: {data.detail}"
 
 
 def _answer_text(event: AuditEvent) -> str:

@@ -69,12 +69,12 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         output.say(line, "red")
     if problems:
         found = output.count(len(problems), "problem")
-        output.say(f"{events} copied unchanged, including {found} already present in the old ledger", "bold")
+        output.say(f"{events} copied unchanged; verification found {found} that the old ledger also has", "bold")
         return
     output.say(f"{events} copied and verified", "bold")
     output.say(
         "Every event in the new ledger has its original hash, and the hash chain is intact. Both ledgers end "
         f"with event {head.seq}, hash {head.hash}."
     )
-    faults, groups = output.count(open_faults, "active fault"), output.count(stopped, "stopped group")
+    faults, groups = output.count(open_faults, "active fault"), output.count(stopped, "blocked group")
     output.say(f"The new ledger has {faults} and {groups}. The old ledger is unchanged.")

@@ -180,7 +180,7 @@ def _check_platforms(app: App) -> Iterator[Evidence]:
 
 
 def _check_health(app: App) -> Iterator[Evidence]:
-    """Check that the configured health probes and metric comparisons work, by running them as before a real fault.
+    """Check that the configured health probes and metric comparisons work, by running their pre-fault checks.
 
     Probes that need a specific target are skipped.
     """

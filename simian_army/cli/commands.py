@@ -61,9 +61,9 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
 
 COMMANDS = {name: line for group in GROUPS.values() for name, line in group.items()}
 NEVER_SUGGESTED = frozenset({*GROUPS["Inject faults"], "resume", "leave", "watchdog"})
-"""Commands never suggested for a typo, because running one by mistake could change a cluster."""
+"""The commands that are left out of "did you mean" hints, because running one by mistake could change a cluster."""
 SIMILAR = 0.75
-"""The minimum similarity (0 to 1) between a mistyped name and a command for that command to be suggested."""
+"""How similar (0 to 1) a command must be to a mistyped name to appear in a "did you mean" hint."""
 
 OTHER_WORDS = {
     "canary": "judge",

@@ -30,7 +30,9 @@ def coverage(
     *,
     owner: Annotated[
         str | None,
-        typer.Option("--owner", metavar="NAME", help="Show only workloads with this simian-army/owner label."),
+        typer.Option(
+            "--owner", metavar="NAME", help="Show only workloads whose simian-army/owner label has this value."
+        ),
     ] = None,
     namespace: Namespace = None,
     fail_under: Annotated[

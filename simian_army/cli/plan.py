@@ -42,7 +42,7 @@ SHOWN = 10
 GROUPS = 100
 """The maximum number of unselected workloads that the plan checks against the guards.
 
-Checking workloads that no planned run selects improves the estimate of how often each workload gets a fault.
+Checking workloads that no planned run selects improves the estimate of how often each workload is targeted.
 """
 LONGEST_REASON = 160
 """The maximum length of a denial reason, in characters. `simian why` prints the full text."""
@@ -84,7 +84,7 @@ class UpcomingRuns(Value):
     """The runs that `simian plan` predicts for a period. ``is_complete`` is False if planning stopped early.
 
     ``monkeys`` maps each monkey's name to a description of the targets that it selects. ``frequencies`` estimates how
-    often each workload will get a fault.
+    often each workload will be targeted.
     """
 
     fleet: str

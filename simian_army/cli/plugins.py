@@ -110,7 +110,7 @@ def _undo(plugin: Plugin) -> Iterator[str]:
         over = "ends when the platform finishes the operation" if plugin.options.effect_takes else "is momentary"
         yield f"The fault {over}, so there is nothing to revert."
     elif about:
-        yield f"The fault is held for its duration. Reverting it {_restored(about['restores'])}."
+        yield f"The fault stays active for the duration set by `hold`. Reverting it {_restored(about['restores'])}."
         yield f"If neither the agent nor the watchdog is running: {about['alone']}."
 
 

@@ -52,7 +52,7 @@ def _resume(file: Path, reason: str, *, as_json: bool) -> FleetResult:
         is_known = any(not found.scope for answer in left for found in answer.halts)
         return FleetResult("still halted" if is_known else "possibly still halted", 1)
     return FleetResult(
-        "the halt is lifted; faults may start again" if resumed.was_halted else "the fleet was not halted"
+        "the halt is lifted; faults may start again" if resumed.was_halted else "there was no halt to lift"
     )
 
 

@@ -197,7 +197,7 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
     """
     output.note(
         f"the ledger is unavailable ({error}); "
-        "looking for active faults in the watchdog's records and the targets' marks (annotations or tags) instead"
+        "looking for active faults in the watchdog's records and the targets' annotations and tags instead"
     )
     why = reverted_by(actor(), options.reason)
     with output.working("looking for faults in annotations, tags and watchdog records ..."):

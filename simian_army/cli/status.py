@@ -226,7 +226,7 @@ def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
     if agent is None:
         return "cannot determine whether faults are being injected" if error else "no agent to run scheduled faults"
     if agent.config is None:
-        return "the agent may be live or in dry-run mode"
+        return "cannot determine whether the agent is in dry-run mode"
     if agent.config.dry_run:
         return "dry run: nothing is changed"
     may_inject = has_monkeys or agent.config.by_command or "monkeys" in agent.config.different

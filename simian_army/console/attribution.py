@@ -24,7 +24,7 @@ from simian_army.results.model import Result
 from simian_army.results.record import FaultRecord, read_record
 
 MARGIN = timedelta(minutes=5)
-"""How close to the time of an incident a fault must have been active to count as a possible cause.
+"""A fault counts as a possible cause of an incident if it was active within this margin of the incident.
 
 The margin allows for delayed alerts, and for users who remember the time only roughly.
 """

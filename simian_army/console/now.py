@@ -164,7 +164,7 @@ def _until(context: Context, runs: Sequence[OpenRun]) -> str:
         return "with repeated revert failures"
     last = max((run.ends for run in runs if run.ends), default=None)
     if last is None:
-        return f"until {join_first([run.recovering for run in runs], 2)} has recovered"
+        return f"until {join_first([run.recovering for run in runs], 2)} {'have' if len(runs) > 1 else 'has'} recovered"
     time = f"{last.astimezone(context.zone):%H:%M:%S %Z}"
     return f"until {time}" if last > context.clock.now() else f"overdue since {time}"
 
@@ -251,6 +251,6 @@ def _agent_text(around: FleetState, *, holds_faults: bool, is_overdue: bool) -> 
             f"{ends if holds_faults else ' If your agent runs in a cluster, open its console.'}"
         )
     if leader.config and leader.config.by_command:
-        return f"No agent is running. {leader.name} is injecting faults manually."
+        return f"No agent is running. {leader.name} is injecting faults with a one-off command."
     mode = "" if leader.config is None else " in dry-run mode" if leader.config.dry_run else " in live mode"
     return f"Agent {leader.name} is running{mode}."

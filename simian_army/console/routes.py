@@ -39,7 +39,7 @@ EVERY = 1.0
 """Seconds between updates of a live view. console.js reports a lost connection if the updates stop."""
 
 MAX_LINKS = 5
-"""How many workloads a report links to."""
+"""The maximum number of workload links on a report page."""
 
 MEDIA_TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 T = TypeVar("T")

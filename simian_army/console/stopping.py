@@ -117,9 +117,7 @@ def _stop_everything(visit: Visit) -> Answer:
         text = f"{leader.name} may be using a different ledger. Halt that agent from its own console. {result}"
         return Answer("Halted in this ledger only:", text, "failed" if left.held else "inconclusive", lines)
     if halted.event is None:
-        lines.append(
-            f"The halt is stored in {halt_file(loaded).where}, so it only affects agents with this configuration."
-        )
+        lines.append(f"The halt is stored in {halt_file(loaded).where}, so it only affects agents that read that file.")
     elif not leader and not error:
         lines.append(
             "No agent uses this ledger. If your agent runs in a cluster, it has not been halted. Halt it from its own "
@@ -197,7 +195,7 @@ def _resume(visit: Visit) -> Answer:
 
     if resumed.is_still_halted:
         return Answer("Still halted.", "", "failed", list(left()))
-    word = "The halt has been lifted." if resumed.was_halted else "The fleet was not halted."
+    word = "The halt has been lifted." if resumed.was_halted else "There was no halt to lift."
     return Answer(word, "Faults can start again.", lines=list(left()))
 
 

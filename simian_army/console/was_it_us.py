@@ -70,7 +70,7 @@ class Prospect(Value):
 
 
 def was_it_us_view(console: Console) -> View:
-    """Create the *was it us?* view."""
+    """Create the "Was it us?" page, which shows whether a fault could have caused an incident."""
     return View("/was-it-us", "Was it us?", "was_it_us.html", partial(_read, console, threading.Lock()))
 
 

@@ -60,7 +60,7 @@ class Announcement(Value):
 
     @property
     def kind(self) -> str:
-        """The fault kinds, joined for display."""
+        """The names of the announced fault kinds, as a single string for display."""
         return " or ".join(dict.fromkeys(fault.kind for fault in self.faults))
 
     def as_json(self) -> dict[str, Any]:

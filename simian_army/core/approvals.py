@@ -24,7 +24,7 @@ ANSWERED = frozenset({Phase.INTENDED, Phase.DENIED})
 
 
 LONGEST_WAIT = timedelta(days=7)
-"""The longest that a fault may wait for approval."""
+"""The maximum time that a fault may wait for approval."""
 
 
 class ApprovalObject(NamedTuple):

@@ -46,7 +46,7 @@ class AwaitedRun(Value):
             rule=RULE,
             severity="info",
             group=workload.group,
-            detail=f"{self.run.entry} will run once revision {self.revision} has been stable for at least `rest`",
+            detail=f"{self.run.entry} will run once revision {self.revision} has been stable for the `rest` period",
             awaited=AwaitedRow(
                 run=self.run.id,
                 at=self.run.at,

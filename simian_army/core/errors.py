@@ -94,7 +94,7 @@ class PlatformError(SimianError):
 
 
 class Forbidden(PlatformError):
-    """We lack permission for the request."""
+    """The platform denied the request because of missing permissions."""
 
 
 class WrongPlace(PlatformError):

@@ -172,14 +172,14 @@ The target's id is needed to verify the mark's signature when the mark is found 
 """
 
 MARKED_OBJECTS = "bearers"
-"""The key in a fault's undo data that lists which objects, besides the target, are annotated with its mark.
+"""The undo data key that lists the objects, other than the target, that carry the fault's annotation.
 
 Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
 """
 
 
 def undo_of_marked_objects(target: Target, *objects: str) -> dict[str, Any]:
-    """Return the undo data for a fault that puts its mark on objects other than its target.
+    """Return the undo data for a fault that annotates objects other than its target.
 
     The data lists the target and those ``objects``, so that a mark found on any of them can be traced to the target.
     """
@@ -207,7 +207,7 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
 
 
 def is_created_for(mark: Mark, place: str) -> bool:
-    """Return True if an object appears, from its name, to be a child of an object that the fault created.
+    """Return True if an object's name suggests that it belongs to an object that the fault created.
 
     ``place`` identifies the object as ``kind/namespace/name``. For example, ``pod/shop/proxy-x7f2k`` matches if the
     fault created an object named ``proxy`` in the ``shop`` namespace.

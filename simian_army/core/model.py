@@ -283,14 +283,14 @@ class Identity:
 
 
 class Health(PublicValue):
-    """The health of a group, such as a Deployment: its ready and desired numbers of members (pods or instances).
+    """The health of a group, such as a Deployment: its ready and desired numbers of replicas (pods or instances).
 
     - ``whole``: True if the group is fully healthy; None if unknown.
-    - ``up``: the ids of the ready members.
+    - ``up``: the ids of the ready replicas.
     - ``floors``: the lower limits on the group's size, such as PodDisruptionBudgets.
     - ``moving``: the change in progress, such as a rollout; empty if there is none.
-    - ``first``: the first member's ordinal, where members are numbered as in a StatefulSet.
-    - ``images``, ``revision``: the images and revision that new members run, as in ``Subject``; None if unknown.
+    - ``first``: the first replica's ordinal, where replicas are numbered as in a StatefulSet.
+    - ``images``, ``revision``: the images and revision that new replicas run, as in ``Subject``; None if unknown.
     - ``is_gone``: the group has been deleted.
     - ``is_uncounted``: the group is expected to recover, but this cannot be confirmed because its desired size is
       unknown.

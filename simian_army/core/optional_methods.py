@@ -13,13 +13,13 @@ from simian_army.core.model import Health, Needs, Pace, Selector, Target
 
 @runtime_checkable
 class PacesGroups(Protocol):
-    """A monkey that lets each group of targets configure how often it gets a fault.
+    """A monkey that lets each group of targets set its own fault frequency.
 
     Such a monkey's faults are selected separately for each group.
     """
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
-        """Return how often the group made up of these targets should get a fault.
+        """Return how often the group made up of these targets should be selected.
 
         If the group must get no faults, return a string that explains why. Return None if no frequency is configured.
         """
@@ -127,7 +127,7 @@ def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) 
 
 
 def group_pace_of(monkey: object) -> GroupPace:
-    """Return the monkey's ``pace`` method, which determines how often a group of targets gets a fault.
+    """Return the monkey's ``pace`` method, which determines how often a group of targets is selected.
 
     If the monkey has no such method, return a function that always returns None.
     """

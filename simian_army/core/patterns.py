@@ -24,7 +24,7 @@ class Scopes(Value):
         return all(matches_patterns(name, patterns) for patterns in self.lists if patterns)
 
     def exact(self) -> tuple[str, ...] | None:
-        """Return the names of all allowed scopes, sorted, if the patterns spell them out.
+        """Return the sorted names of all allowed scopes, if the patterns list them explicitly rather than by wildcard.
 
         Return None if the set is open-ended, for example if the only pattern is ``shop-*``.
         """

@@ -481,7 +481,7 @@ class EndData(EventData):
 
     @property
     def reports_recovery(self) -> bool:
-        """True if the event reports that a group recovered or was deleted after a momentary fault, like an eviction."""
+        """True if the event ends a one-time fault, such as an eviction, because the group recovered or was deleted."""
         return "recovered" in self.data
 
 

@@ -156,7 +156,7 @@ class PodSource(Protocol):
         """Start sending updates about a workload's pods to a listener. Return a function that stops the updates."""
 
     def callers(self, targets: Sequence[Target]) -> Callers:
-        """Return the workloads that refer to one of the target Services, or to a Service that selects a target pod."""
+        """Return the workloads that refer to a target Service, or to a Service in front of a target pod."""
 
 
 def pod_group(pod: Target) -> str:

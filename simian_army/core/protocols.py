@@ -273,7 +273,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``approval``: how long a selected fault waits for approval; None if no approval is needed.
     - ``announce``: how long before a scheduled run the target owners are notified; None if they are not.
     - ``announced``: the announced faults, if this run may inject only those.
-    - ``pace``: how often each group gets a fault; None if the monkey selects among all targets.
+    - ``pace``: how often each group is targeted; None if the monkey selects among all targets.
     - ``begun``: a target search that is already running. The ``search`` method waits for its result.
     - ``optional``: target kinds that a search may skip if they cannot be read.
     - ``only_in``: the only namespace that the faults may harm; empty if there is no such limit.
@@ -298,7 +298,7 @@ class ConfiguredMonkey(Value, dict=True):
 
     @cached_property
     def group_pace(self) -> GroupPace:
-        """The monkey's ``pace`` method, which returns how often a group gets a fault.
+        """The monkey's ``pace`` method, which returns how often a group is targeted.
 
         If the monkey has no such method, this is a function that returns None.
         """

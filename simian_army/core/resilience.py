@@ -19,7 +19,7 @@ STARTUP, SHUTDOWN, DEPENDENCY = "startup", "shutdown", "dependency"
 """The names of the tests."""
 
 LAST_TEST = "last-test"
-"""The key in ``Target.facts`` that records when a workload last had a resilience test, and its revision then.
+"""The key in ``Target.facts`` for the time of a workload's last resilience test and the revision that was tested.
 
 The engine sets it to a ``(Unix timestamp, revision)`` pair, or to None if there was no recent test.
 """

@@ -117,7 +117,7 @@ def is_daemon(pod: Any) -> bool:
 
 
 def is_harmed(other: Any) -> bool:
-    """Return True if a fault really disrupts ``other``, one of the objects that it could affect besides its target.
+    """Return True if ``other``, an object in the fault's blast radius, is actually disrupted by the fault.
 
     Static pods, finished pods and objects that Simian Army created for a fault never count as disrupted. Most faults
     leave DaemonSet pods running, so those count only if they are flagged with ``Target.facts[SWEPT]``.
@@ -132,7 +132,7 @@ OPT_OUT = "simian-army/opt-out"
 """The label that excludes an object from faults. It also excludes everything that belongs to that object."""
 
 OPTED_IN, OPTED_OUT = "opted-in", "opted-out"
-"""The values of ``rule`` in the ledger's FOUND events that record a group opting in to faults or opting out.
+"""The ``rule`` values that the ledger's FOUND events use to record that a group opted in or out.
 
 The unique key of such an event starts with the same value, as in ``opted-in/shop/Deployment/web``.
 """
@@ -191,7 +191,7 @@ class NamedScope(Value):
 
 
 ALL_MONKEYS, THIS_MONKEY = "the configured monkeys", "this monkey"
-"""The possible subjects of error messages about a failed target lookup, as in "this monkey found no targets"."""
+"""Phrases that start an error message about a failed target lookup, as in "this monkey found no targets"."""
 
 
 def resolve(name: str, found: Sequence[Target], finder: str = ALL_MONKEYS) -> Target | NamedScope:

@@ -1,4 +1,4 @@
-"""Run work in threads, either once with a time limit or periodically while the agent is the leader."""
+"""Thread helpers for calls with a timeout, and for periodic tasks that run while the agent is the leader."""
 
 from __future__ import annotations
 

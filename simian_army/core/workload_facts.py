@@ -222,11 +222,11 @@ def _read(facts: Json, name: str, kind: type[T]) -> T | None:
 
 
 class MemberCount(Value):
-    """Calculates how many of a group's members (pods or instances) would stay ready if another fault were injected.
+    """Calculates how many of a group's replicas (pods or instances) would stay ready if another fault were injected.
 
-    ``ours`` holds the members that already have an active fault. They may still be reported as ready if that fault has
-    not taken effect yet. ``going`` holds the members that the new fault would take down. A member that is in both sets
-    is counted only once.
+    ``ours`` holds the replicas that already have an active fault. They may still be reported as ready if that fault has
+    not taken effect yet. ``going`` holds the replicas that the new fault would take down. A replica that is in both
+    sets is counted only once.
     """
 
     health: Health
@@ -253,7 +253,7 @@ class MemberCount(Value):
         return self.after >= must_stay
 
     def has_room(self, floor: Floor) -> bool:
-        """Return True if ``floor`` allows enough disruptions for both the active faults and the proposed fault.
+        """Return True if ``floor``, such as a PodDisruptionBudget, allows the proposed fault on top of the active ones.
 
         ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget.
 

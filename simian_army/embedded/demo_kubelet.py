@@ -40,7 +40,7 @@ class DemoKubelet:
         self._logs: dict[str, deque[str]] = {}
 
     def take(self, key: Key, pod: Json) -> bool:
-        """Start ``pod`` if it is a newly scheduled test pod, and return True if this kubelet has started it.
+        """Start ``pod`` if it is a newly scheduled test pod. Return True if this kubelet manages the pod.
 
         A test pod is the extra replica that ``simian test`` creates. All other pods are left to the caller.
         """

@@ -1,1 +1,1 @@
-"""The flow of a fault: select targets, check guards, inject, hold and revert."""
+"""The lifecycle of a fault: select a target, check the guards, inject the fault, wait, and revert it."""

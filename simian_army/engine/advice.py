@@ -26,7 +26,7 @@ class Change(Value):
 
 
 class CommandBuilder(Value):
-    """Builds the commands and settings with which a user can opt a target in or out.
+    """Builds the commands and settings that opt a target in or out.
 
     ``proxies`` is the current list of patterns in ``platforms.toxiproxy.opt_in``. The builder needs that list to
     suggest an exact new value for the setting. Without it, the change is only described in words.
@@ -106,11 +106,11 @@ def _change_for_step(step: str) -> str:
     match step:
         case "mode":
             once = simian("once MONKEY --target TARGET")
-            return f"change the monkey's mode to select more targets, or inject the fault once: {once}"
+            return f"change the monkey's mode to select more targets, or inject the fault manually: {once}"
         case "pace":
-            return f"wait until the target's group is selected, or inject the fault once: {simian('once MONKEY')}"
+            return f"wait until the target's group is selected, or inject the fault manually: {simian('once MONKEY')}"
         case "dry-run":
-            return "set `dry_run: false` in the configuration to enable real faults for every monkey that inherits it"
+            return "set `dry_run: false` in the configuration (this applies to all monkeys that do not override it)"
         case "lock":
             return "wait until the target's active fault has ended"
     return SEE_REASON

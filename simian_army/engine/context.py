@@ -45,7 +45,7 @@ class FleetContext:
 class SelectContext(FleetContext):
     """The settings and state that the engine needs to select a run's targets.
 
-    ``pacing`` sets how often each group gets a fault, ``due_after`` sets which groups have priority, and ``stages``
+    ``pacing`` sets how often each group is targeted, ``due_after`` sets which groups have priority, and ``stages``
     sets how many targets a run may select.
     """
 

@@ -26,7 +26,7 @@ BATCH = 500
 """The maximum number of opt-in and opt-out events that are written to the ledger in one transaction."""
 
 FIRST = 50
-"""How many proposed faults a run may move to the front of its queue because their groups are overdue.
+"""The maximum number of faults that a run prioritises because their groups are overdue for a fault.
 
 Without this limit, overdue groups whose faults are always denied could starve all other groups.
 """
@@ -87,7 +87,7 @@ class DueAfter(Value):
         return self.fleet is not None or self.monkeys.get(entry) is not None
 
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
-        """Return the groups that have gone too long without a fault, among those that ``candidates`` belong to.
+        """Return the candidates' groups that have gone too long without a fault.
 
         Both the fleet's ``due_after`` interval and that of the monkey named ``entry`` apply.
 
@@ -205,7 +205,7 @@ def _event(rule: str, group: str, last: _LastEvent | None, event_factory: EventF
 def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
     by = f" from {monkey}" if monkey else ""
     days = limit / timedelta(days=1)
-    return f"no fault{by} for {days:g} d (the `due_after` limit); opted in since {since:%Y-%m-%d %H:%M} UTC"
+    return f"no fault{by} in the last {days:g} d (the `due_after` limit); opted in since {since:%Y-%m-%d %H:%M} UTC"
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:

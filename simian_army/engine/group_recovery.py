@@ -47,7 +47,10 @@ MAX_NAMED = 5
 """The maximum number of affected groups that a message lists."""
 
 MAX_REVERT_WAIT = 10.0
-"""How long health checks wait for running reverts, in seconds. A failing revert could otherwise block them forever."""
+"""The maximum time that health checks wait for reverts in progress, in seconds.
+
+Without a limit, a failing revert could block them forever.
+"""
 
 GroupsHealth: TypeAlias = Callable[[str, Sequence[str]], Mapping[str, Health]]
 """A function that returns the health of groups, given the platform's name and the groups' names."""
@@ -431,7 +434,7 @@ class ResultWriter(Value):
 
 
 def _is_settled(health: Health) -> bool:
-    """Return True if there is no recovery to wait for: the group is healthy, or has no desired size to reach."""
+    """Return True if there is no need to wait for recovery, because the group is healthy or has no desired size."""
     return health.whole is not False and not health.is_uncounted
 
 
@@ -441,7 +444,7 @@ def _end_in_words(phase: Phase, data: EndData) -> str:
     if phase is Phase.STUCK:
         return "the fault could not be reverted"
     if phase is Phase.UNKNOWN:
-        return "the fault may or may not have been injected"
+        return "it is unknown whether the fault was injected"
     return f"the fault ended in phase {phase}"
 
 

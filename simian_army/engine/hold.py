@@ -1,4 +1,4 @@
-"""Keep each fault in place until it must end, then revert it and check that the target's group recovers.
+"""Keep each fault active until it is due to end, then revert it and check that the target's group recovers.
 
 This is step 9 of a monkey's run (see ``engine.py``).
 
@@ -170,7 +170,7 @@ class FaultHolder:
             self.pods.forget(held)
             raise
         except BaseException as error:  # including Ctrl-C: the target may have been changed
-            self.hold(held, Reason(Code.INJECTION_UNKNOWN, f"the fault may or may not have been injected: {error}"))
+            self.hold(held, Reason(Code.INJECTION_UNKNOWN, f"it is unknown whether the fault was injected: {error}"))
             raise
 
     def hold(self, held: HeldFault, end_reason: Reason = NO_REASON) -> None:
@@ -196,7 +196,10 @@ class FaultHolder:
                 open_fault.inconclusive = Reason(Code.EFFECT_UNSEEN, "the fault ended before its effect was observed")
 
     def why_ended(self, run: str) -> Reason:
-        """Return why a whole run was ended, or an empty reason if it was not. An ended run injects no more faults."""
+        """Return the reason why a run was stopped, or an empty reason if it was not.
+
+        A stopped run injects no more faults.
+        """
         return self._ended_runs.get(run, NO_REASON)
 
     def was_stopped(self, held: HeldFault) -> bool:

@@ -80,7 +80,9 @@ def _follow(
     if evidence.holds:
         return _close(context, open_fault, group, data.detail)
     if open_fault.effect_seen or _is_recorded(context, held, Phase.OBSERVED):
-        open_fault.inconclusive = Reason(Code.EFFECT_GONE, f"the fault's effect did not last: {evidence.detail}")
+        open_fault.inconclusive = Reason(
+            Code.EFFECT_GONE, f"the fault's effect is no longer present: {evidence.detail}"
+        )
     else:
         detail = "; ".join(filter(None, (open_fault.end_reason.text, evidence.detail)))
         write(

@@ -66,7 +66,7 @@ def denial(guard: str, reason: str, *, final: bool = False) -> Verdict:
 
 
 class Candidates(Value):
-    """The targets that a monkey found, with those that are eligible for a fault and the reasons why the rest are not.
+    """The targets that a monkey found, showing which are eligible for a fault and why the others are not.
 
     - ``spared``: the number of denied targets, keyed by ``(guard, reason)``.
     - ``around``: all of the monkey's targets, if the run is restricted to one target or group; otherwise empty. This

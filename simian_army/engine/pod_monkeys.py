@@ -18,7 +18,7 @@ POD_LABELS = "spec.template.metadata.labels"
 DEFAULT_USE, DEFAULT_FAULT = "chaos", "pod-evict"
 BUDGET = "budget"
 MANY = 1000
-"""The number of pods that budget checks assume a namespace has, because this module never lists the real pods.
+"""The assumed number of pods in a namespace. Budget checks need this value because this module never lists pods.
 
 It is large enough that a budget of 1% allows a fault in at least one pod.
 """

@@ -1,4 +1,4 @@
-"""Watch the pods that a Kubernetes fault affects, and the workloads that call them, until its outcome is recorded."""
+"""Watch the pods that a Kubernetes fault affects, and their clients, until the fault's outcome is recorded."""
 
 from __future__ import annotations
 

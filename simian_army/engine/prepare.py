@@ -47,7 +47,7 @@ def prepare_fault(context: CheckContext, entry: ConfiguredMonkey, checked: Check
 
 
 def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Scene) -> Mapping[str, Health]:
-    """Return the current health of each group, other than the target's own, that must recover from the fault.
+    """Return the current health of the groups that must recover from the fault, excluding the target's own group.
 
     For a node drain, for example, these are the workloads with pods on the node. Groups that are already unhealthy are
     left out.

@@ -79,8 +79,8 @@ def record_intent(
 def mark_of(context: EngineContext, run: Run, fault: Fault, deadline: datetime, fleet: str = "") -> Mark:
     """Build the fault's mark: the signed record that is stored on the target, in annotations or tags.
 
-    The mark includes a human-readable description of the fault. ``fleet`` is the name of the fleet that injected the
-    fault, and defaults to the current fleet.
+    The mark includes a human-readable description of the fault. ``fleet`` names the Simian Army installation that
+    injected the fault, and defaults to this one.
 
     Raises:
         Refused: the undo data is too large for a mark.
@@ -209,7 +209,7 @@ def record_withdrawal(context: EngineContext, held: HeldFault, reason: str) -> N
 
 
 def record_summary(context: EngineContext, outcome: Outcome) -> None:
-    """Record why a run injected nothing, or fewer faults than it selected."""
+    """Record why a run injected none, or only some, of the faults that it selected."""
     where = next((checked.identity for checked in outcome.checked_faults if checked.identity), None)
     data = outcome.summary() | subjects_data((), where)
     context.ledger.append(context.event_factory.create(Phase.DENIED, outcome.run, payload=data))

@@ -97,7 +97,7 @@ class OpenFault(Struct):
             return
         if self.effect_seen and evidence.code == Code.LOST_MARK:
             self.inconclusive = Reason(
-                Code.MARK_REMOVED, "the fault ended because its mark (annotation or tag) was removed from the target"
+                Code.MARK_REMOVED, "the fault ended because its annotation or tag was removed from the target"
             )
             self.end(self.inconclusive)
         elif self.effect_seen:
@@ -110,7 +110,7 @@ class OpenFault(Struct):
                 self.end(Reason(Code.NO_EFFECT, f"the fault had no effect: {evidence.detail}"))
 
     def note_ending(self, evidence: Evidence) -> None:
-        """Set ``end_reason`` for a fault that reports in ``evidence`` that it has ended, as an FIS experiment does.
+        """Set ``end_reason`` if ``evidence`` shows that the fault has ended on its own, as an FIS experiment can.
 
         If the fault was already being stopped early, for example by a halt, the existing reason is kept unless
         ``evidence`` shows a steady-state failure.
@@ -191,7 +191,7 @@ def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_addr
 def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
     """Double-check a plug-in's revert. Return ``result``, or a failure if the fault is still in effect.
 
-    Plug-ins often report success just because the fault's mark is gone from the target. Built-in faults are not
+    Plug-ins often report success just because the fault's mark was removed from the target. Built-in faults are not
     double-checked, because they verify the target's state themselves.
     """
     if not result.holds or type(kind).__module__.startswith("simian_army.faults."):

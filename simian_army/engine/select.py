@@ -83,7 +83,7 @@ class RunRules(NamedTuple):
     """The rules for selecting one run's targets.
 
     ``due`` lists the groups that are overdue for a fault, ``exposure`` limits the number of targets, and ``pacing``
-    sets how often each group gets a fault.
+    sets how often each group is targeted.
     """
 
     due: Due
@@ -128,9 +128,9 @@ def select_by_rules(entry: ConfiguredMonkey, run: Run, candidates: Candidates, r
 
 
 def pace_of(entry: ConfiguredMonkey, members: Sequence[Target]) -> Pace | str | None:
-    """Return how often the monkey should inject a fault into the group that consists of the targets in ``members``.
+    """Return the monkey's fault frequency for a group. ``members`` are the targets in that group.
 
-    If the group should never get a fault, return the reason as a string. If no frequency is configured, return None.
+    If the group should never be targeted, return the reason as a string. If no frequency is configured, return None.
     """
     if entry.pace is not None:
         return entry.pace

@@ -83,7 +83,7 @@ def how_to_go_on(day: GameDayProgress) -> str:
 def resume_command(day: GameDayProgress) -> str:
     """Return the command that resumes an interrupted game day.
 
-    Return an empty string if the game day is a dry run or was started by a GameDay object.
+    Return an empty string if the game day is a dry run or was started by a GameDay resource.
     """
     return "" if day.key or day.dry_run else simian("gameday {}", day.file)
 

@@ -111,7 +111,7 @@ class GameDayProgress(Struct):
     - ``planned``: the steps as they were defined when the game day started or was last resumed.
     - ``by``: who started the game day. ``first``: the step at which it started.
     - ``leader``: the process that is running the game day, or that ran it last.
-    - ``key``: the unique ledger key that prevents a GameDay object's plan from starting twice.
+    - ``key``: the unique ledger key that prevents a GameDay resource's plan from starting twice.
     - ``lock``: the name of the leader's lock. ``is_lock_shared``: the lock is visible to other machines.
     - ``current``: the step that started last. ``wait``: why the next one has not started.
     - ``held_because``: why the next step is waiting for a command even though the plan does not require one.

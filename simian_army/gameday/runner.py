@@ -107,14 +107,17 @@ class GameDayRunner(Struct):
         if steps.broken:
             steps.record_harm()
             if result == STOPPED:
-                why = f"{why}; the steady state was broken: {steps.broken}"
+                why = f"{why}; the steady state was violated: {steps.broken}"
             elif result not in (STUCK, BROKEN):
-                result, why = BROKEN, f"the steady state was broken: {steps.broken}; before that, {why}"
+                result, why = BROKEN, f"the steady state was violated: {steps.broken}; before that, {why}"
         return result, why
 
 
 def _without_problem(steps: RunningSteps) -> Ending:
-    """Return the state and reason of a game day in which every step went as expected, was skipped or was a dry run."""
+    """Return the final state and reason for a game day that had no problems.
+
+    Each of its steps went as expected, was skipped or was a dry run.
+    """
     day = steps.refresh()
     count, went = len(day.planned), "would go" if day.dry_run else "went"
     done = [step for _, step in sorted(day.steps.items()) if step.state == DONE]

@@ -283,7 +283,7 @@ class RunningSteps(Struct):
         return conclusion
 
     def record_harm(self) -> None:
-        """Record a failed outcome for each fault that may have broken the steady state.
+        """Record a failed outcome for each fault that may have violated the steady state.
 
         These are the last fault to be injected, and any others that were still active at that time.
         """
@@ -292,7 +292,7 @@ class RunningSteps(Struct):
         last = max((fault.injected for _, fault in faults), default=None)
         for run, fault in faults:
             if last and fault.outcome != BAD and (fault.ended is None or fault.ended >= last):
-                self.log.record_bad_outcome(run, fault.target, f"the steady state was broken: {self.broken}")
+                self.log.record_bad_outcome(run, fault.target, f"the steady state was violated: {self.broken}")
 
     def _runs_of(self, number: int) -> frozenset[str]:
         """Return the run IDs of a step, or of the whole game day."""
@@ -345,7 +345,7 @@ class RunningSteps(Struct):
     def _revert_reason(self, state: str, why: str) -> Reason:
         """Return the reason to record when faults are reverted early.
 
-        The reason's code shows whether a stop was requested or the steady state was broken. In the second case, the
+        The reason's code shows whether a stop was requested or the steady state was violated. In the second case, the
         faults count as failed.
         """
         if state == STOPPED:
@@ -372,7 +372,7 @@ class RunningSteps(Struct):
         return problem if self.broken else None
 
     def _excuse(self, found: Result, record: RunRecord, skipped_by: str, halt: str) -> str:
-        """Check whether a step missed its expected result only because it was skipped or halted.
+        """Check whether a step's unexpected result is explained by a skip command or a halt.
 
         Return ``SKIPPED`` or ``HALTED`` if so, and an empty string otherwise. A step that actually failed keeps that
         result, even if it was also skipped or halted.

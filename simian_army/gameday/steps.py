@@ -75,7 +75,7 @@ def step_of(data: Mapping[str, Any]) -> Step:
 class GameDayPlan(Value):
     """A complete game day. ``digest`` is the SHA-256 of its file.
 
-    A plan from a GameDay object has a unique ledger ``key``, which prevents it from starting twice. For such a plan,
+    A plan from a GameDay resource has a unique ledger ``key``, which prevents it from starting twice. For such a plan,
     ``file`` is only a display name.
     """
 

@@ -124,7 +124,7 @@ def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldo
 
 
 def _find_subject(monkeys: Monkeys, context: EngineContext, name: str) -> _Subject:
-    """Find the workload to suggest a game day for, searching by name in Kubernetes first and then in AWS."""
+    """Look up the workload for a suggested game day by name, first in Kubernetes and then in AWS."""
     problems = []
     for platform, read in ((KUBERNETES, _on_kubernetes), (AWS, _on_aws)):
         if platform in monkeys.platforms:

@@ -1,5 +1,5 @@
-"""The canary judge: compares the pods or instances that a fault or release affects with unaffected ones.
+"""The canary judge, which detects harm from a fault or release by comparing affected and unaffected replicas.
 
-The code calls these two groups the affected and the unaffected members. Only the ``metrics`` subpackage reads data from
+These are the affected group and the control (``unaffected``) group. Only the ``metrics`` subpackage reads data from
 servers.
 """

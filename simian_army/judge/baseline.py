@@ -69,7 +69,7 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
     problem = ""
     if rules.planned // length < needed:
         problem = (
-            f"the metric varies too slowly to judge from {rules.planned} samples; at least {needed * length} are needed"
+            f"consecutive samples are correlated, so at least {needed * length} are needed ({rules.planned} planned)"
         )
     elif abs(typical) > (allowed := margin(metric) / 2):
         means = [difference(metric, a, u) for a, u in paired_means(affected, unaffected, length)]

@@ -1,4 +1,4 @@
-"""Compare the pods or instances that a fault affects with the rest of their group, during and after the fault."""
+"""Compare a group's affected pods or instances with its unaffected ones, during and after a fault."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ from simian_army.judge.recovery import Recovery
 from simian_army.results.measurements import JUDGE, Answer, ProbeConclusion, Sample, Stage, SteadyStateResult
 
 BEFORE = 60
-"""How many samples to read from before the fault, to check that the two groups being compared normally behave alike."""
+"""The number of pre-fault samples used to check that the affected and control groups normally behave alike."""
 
 RESULTS: dict[Verdict, SteadyStateResult] = {"pass": "held", "fail": "broken", "inconclusive": "inconclusive"}
 
 
 class ComparisonSettings(Value):
-    """One monkey's settings for comparing the pods or instances that its faults affect with unaffected ones.
+    """One monkey's settings for comparing affected pods or instances with unaffected ones.
 
     Call this object to create the comparison for a run.
 
@@ -40,9 +40,9 @@ class ComparisonSettings(Value):
     - ``every``: seconds between samples.
     - ``control``: the names of the pods or instances to use as the control group. If this is empty, the rest of the
       target's group is used.
-    - ``undecided``: the names of metrics whose ``role`` is not set in the configuration. If such a metric's query
-      returns several series, each series counts towards the score, but none can cause the comparison to fail on its
-      own.
+    - ``undecided``: the names of metrics with no configured ``role``, the setting that decides whether a metric alone
+      can fail the comparison. If such a metric's query returns several series, each series counts towards the overall
+      score, but none can cause the comparison to fail on its own.
     - ``recovery_limit``: how many seconds the metrics may take to return to their baseline after the fault.
     """
 
@@ -83,7 +83,7 @@ class ComparisonSettings(Value):
 
 
 class RunComparison(Struct):
-    """Compares the pods or instances that a run's faults affect with the others, before, during and after the faults.
+    """Compares affected pods or instances with unaffected ones before, during and after a run's faults.
 
     - ``affected``: the names of the pods or instances that each fault affects, by target ID. ``group``: the names of
       all pods or instances in the targets' groups.

@@ -32,7 +32,7 @@ CAUTION = 2.0
 """How many standard errors to add to a metric's estimated autocorrelation, in case the estimate is too low."""
 
 ENDED, ENDED_SHARE = 4, 0.05
-"""The minimum count and fraction of trailing samples that must be missing for a series to count as ended.
+"""A series is considered to have ended if at least this number and this fraction of its last samples are missing.
 
 A shorter gap may only mean that the data is delayed.
 """
@@ -106,7 +106,7 @@ def _describe_end(affected: Series, unaffected: Series) -> str:
     silent = next(number for number, value in enumerate(reversed(affected)) if is_number(value))
     if sum(map(is_number, unaffected[len(affected) - silent :])) < max(ENDED, ENDED_SHARE * len(affected)):
         return ""
-    return f"no data from affected members in the last {silent} of {len(affected)} samples"
+    return f"no data from the affected group in the last {silent} of {len(affected)} samples"
 
 
 def _pairs(metric: Metric, affected: Series, unaffected: Series, length: int) -> Pairs:
@@ -139,7 +139,7 @@ def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[Metric
         worse = sum(value > limit for value in busy)
         reason = (
             f"both groups report 0 in {len(pairs) - len(busy)} of {len(pairs)} samples; "
-            f"affected members are worse in {worse} of the remaining samples"
+            f"the affected group is worse in {worse} of the remaining samples"
         )
     elif status == "inconclusive":
         reason, estimate = f"confidence interval too wide: {reason}", reason

@@ -112,7 +112,7 @@ def _resemblance(differences: Series) -> float | None:
 def describe(metric: Metric, found: Interval, allowed: float, samples: int) -> str:
     """Describe the difference, its confidence interval and the threshold.
 
-    For example: ``102 % higher on affected members (90 % to 115 % in 60 samples); up to 10 % higher is allowed``.
+    For example: ``102 % higher in the affected group (90 % to 115 % in 60 samples); up to 10 % higher is allowed``.
     """
     ends = sorted((in_units(metric, found.low), in_units(metric, found.high)))
     low, high = (_amount(metric, end) for end in ends)
@@ -125,7 +125,7 @@ def describe_change(metric: Metric, change: float, detail: str, allowed: float |
     ``allowed`` defaults to the metric's own threshold.
     """
     typical, most = (_change(metric, in_units(metric, value)) for value in (change, allowed or margin(metric)))
-    return f"{typical} on affected members {detail}; up to {most} is allowed"
+    return f"{typical} in the affected group {detail}; up to {most} is allowed"
 
 
 def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
@@ -138,7 +138,7 @@ def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
         return ""
     samples = f"{count} of {len(affected)} samples"
     return (
-        f"in {samples}, affected members report a nonzero value while the others report 0; "
+        f"in {samples}, the affected group reports a nonzero value while the control group reports 0; "
         f"a percentage change from 0 is undefined, so {AMOUNT}"
     )
 
@@ -155,12 +155,12 @@ def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
     if present:
         return f"data in only {present} of {len(affected)} samples"
     without = [
-        name for name, series in (("affected", affected), ("unaffected", unaffected)) if not any(map(is_number, series))
+        name for name, series in (("affected", affected), ("control", unaffected)) if not any(map(is_number, series))
     ]
     return (
-        f"no data from {' and '.join(without)} members"
+        f"no data from the {' or '.join(without)} group"
         if without
-        else "no sample has data from both affected and unaffected members"
+        else "no sample has data from both the affected group and the control group"
     )
 
 

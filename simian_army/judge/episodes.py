@@ -21,7 +21,7 @@ This rules out a single spike, which spans four samples if ``rate(...[1m])`` is 
 """
 
 MIN_EXCESS = 60.0
-"""How large a temporary regression (an episode) must be in total before it is reported.
+"""The minimum total size at which a temporary regression (an episode) is reported.
 
 Each sample contributes the amount by which it exceeds the metric's threshold, measured in multiples of that threshold.
 For example, 20 samples at 4 times the threshold give 20 * (4 - 1) = 60. This minimum filters out occasional errors at
@@ -38,7 +38,7 @@ MIN_PRIOR, MAX_PRIOR = 5.0, 15.0
 """The limits for the initial estimate (prior) of a metric's standard deviation, in multiples of its threshold."""
 
 PRIOR_SAMPLES = 8
-"""How many samples the initial estimate (prior) of a metric's standard deviation counts as.
+"""The weight, in samples, of the initial estimate (prior) of a metric's standard deviation.
 
 The prior is combined with the measured samples, so that noise is not underestimated in a short, quiet series.
 """

@@ -1,4 +1,4 @@
-"""Sequential evidence of harm, which stays valid when it is checked after every sample.
+"""Sequential tests for a regression. Unlike ordinary tests, they stay valid when checked after every sample.
 
 Repeating an ordinary test after each sample inflates its false-positive rate. An E-value avoids that. Each sample is
 treated as a bet on a coin toss: does the difference between the groups exceed the margin or not? If it does so with a

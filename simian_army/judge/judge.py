@@ -1,6 +1,6 @@
-"""Compare the members (pods or instances) that a fault affects with unaffected ones, sample by sample.
+"""Compare affected pods or instances with unaffected ones, sample by sample.
 
-Each sample has two values per metric, in the order of the metrics: one for the affected members and one for the others.
+Each sample has two values per metric, in the order of the metrics: one for the affected group and one for the others.
 Both groups are measured at the same time, so common factors such as load cancel out. None or NaN means no data::
 
     judge = Judge([Metric("latency", role="guard"), Metric("errors", absolute=0.005)])

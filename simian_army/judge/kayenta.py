@@ -180,7 +180,7 @@ def _result(metric: Metric, found: Classification) -> MetricResult:
         return MetricResult(metric.name, metric.role, "missing", "no data")
     status: MetricStatus = "ok" if found.label == "Pass" else "harmed"
     ends = sorted((abs(found.low), abs(found.high)))
-    reason = f"{ends[0]:.3g} to {ends[1]:.3g} {'lower' if found.label == 'Low' else 'higher'} on affected members"
+    reason = f"{ends[0]:.3g} to {ends[1]:.3g} {'lower' if found.label == 'Low' else 'higher'} in the affected group"
     if found.label == "Pass":
         reason = "no significant change beyond the threshold"
     ratio = found.effect if metric.absolute is None and is_number(found.effect) else None

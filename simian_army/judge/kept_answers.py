@@ -33,7 +33,7 @@ class KeptAnswers(Value):
     clock: Clock
 
     def add(self, compared: Compared, rules: Rules, began: float, namespace: str = "") -> Compared:
-        """Add a pass or fail result to the release history, and return it with cumulative regressions included.
+        """Add a pass or fail result to the release history. Return the result, updated with any cumulative regressions.
 
         Regressions are added up over all releases since the baseline release. An inconclusive result is not stored, and
         is returned unchanged. ``began`` is the Unix time at which the new release started.

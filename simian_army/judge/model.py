@@ -30,7 +30,7 @@ FATAL = 3.0
 
 
 class Metric(Value):
-    """A quantity, such as latency, that is compared between the pods or instances that a fault affects and the rest.
+    """A quantity, such as latency, that is compared between affected and unaffected pods or instances.
 
     - ``role``: a ``guard`` metric can end the fault early and fail the comparison on its own. This role is unrelated to
       the safety guards. A ``scored`` metric counts towards the score, and an ``info`` metric is only reported.

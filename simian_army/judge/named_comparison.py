@@ -31,7 +31,7 @@ With more, the rollout tool that requested the verdict would time out.
 """
 
 GAP = 4
-"""After this many consecutive samples without data, later samples count as a new release with the same name."""
+"""After a gap of this many samples, any further data is treated as a new release that reuses the same name."""
 
 _STRING = r'"(?:\\.|[^"\\])*"?'  # an unclosed string also matches, which keeps the search linear
 
@@ -65,13 +65,14 @@ class _Samples(Value):
 
 
 class NamedComparison(Value):
-    """A comparison of a new release with an old one, as defined under a name in simian.yaml.
+    """A named canary comparison from simian.yaml, which compares a new release with an old one.
 
     - ``settings``: the metrics and rules, including the number of samples needed to pass.
     - ``last``: how many seconds of recent data to read, at most.
     - ``warm_up``: how many seconds to ignore at the start of a release or rollout step.
     - ``timeout``: the time limit for each request, in seconds.
-    - ``kept``: the store for earlier results. If it is None, small regressions are not added up across releases.
+    - ``kept``: stores earlier results, to detect small regressions that accumulate over several releases. None disables
+      that check.
     """
 
     name: str

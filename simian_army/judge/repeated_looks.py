@@ -65,7 +65,7 @@ def _decide(metric: Metric, new: Series, old: Series, rules: Rules, threshold: f
     conclusion = conclude_metric(metric, new, old, rules, 1)
     result = conclusion.result
     if (past := _past_limit(metric, new)) is not None:
-        reason = f"reached {past:.3g} on affected members in two consecutive samples; the limit is {metric.limit:g}"
+        reason = f"reached {past:.3g} in the affected group in two consecutive samples; the limit is {metric.limit:g}"
         is_fatal = result.status == "harmed" and conclusion.is_past_fatal
         return replace(result, status="harmed", reason=reason, is_fatal=is_fatal)
     pairs = [pair for pair in zip(new, old, strict=True) if difference(metric, *pair) is not None]

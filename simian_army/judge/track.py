@@ -82,7 +82,7 @@ class Track:
 
     def harm_by_limit(self) -> str:
         """Record that the metric exceeded its hard limit on the affected pods or instances, and return the reason."""
-        self.harm = f"{self.affected[-1]:.3g} on affected members; the limit is {self.metric.limit:g}"
+        self.harm = f"{self.affected[-1]:.3g} in the affected group; the limit is {self.metric.limit:g}"
         return self.harm
 
     def harm_by_evidence(self) -> str:

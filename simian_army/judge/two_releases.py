@@ -1,4 +1,4 @@
-"""Judge two releases from their metrics, add the result to a history, and produce a table row for each metric."""
+"""Compare the metrics of two releases, add the result to a history, and produce a table row for each metric."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ class Row(Value):
 
 
 def compare(measured: Measured, allowed: Mapping[str, Allowance], fatal: float = FATAL) -> Compared:
-    """Judge two releases. ``allowed`` overrides the default threshold for individual metrics."""
+    """Compare two releases and return the result. ``allowed`` sets regression thresholds for individual metrics."""
     names = list(measured.affected)
     role: Role = "guard" if len(names) <= FEW else "scored"
     metrics = [
@@ -86,7 +86,7 @@ def compare(measured: Measured, allowed: Mapping[str, Allowance], fatal: float =
 
 
 def compare_as_kayenta(measured: Measured, allowed: Mapping[str, Allowance]) -> Compared:
-    """Judge two releases by Kayenta's rules, which support only percentage thresholds."""
+    """Compare two releases using Kayenta's rules, which support only percentage thresholds."""
     metrics = [allowed.get(name, USUAL).metric(name, "scored") for name in measured.affected]
     preset = frozenset(measured.affected) - frozenset(allowed)
     return Compared(measured, metrics, kayenta.judge_series(metrics, *_groups(measured), preset=preset), preset=preset)

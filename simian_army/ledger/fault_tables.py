@@ -2,7 +2,7 @@
 
 A fault has a row in ``open_faults`` from its INTENDED event until the event that ends it. The outcomes table, named
 ``lines``, lists the faults that have not been judged yet, and the groups that were stopped because a fault had a failed
-outcome. A stopped group receives no faults until the run is analysed with `simian analyse`.
+outcome. A blocked group receives no faults until the run is analysed with `simian analyse`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The ledger: stores each event before it is acted on, and serves queries for active faults and history.
+"""The ledger (audit database), which records each action in advance and can be queried for faults and history.
 
 Before a fault touches its target, its INTENDED event is stored with everything needed to undo it. The table of active
 faults is updated in the same transaction, so after a crash that table lists everything that must be reverted.
@@ -215,7 +215,7 @@ class SqlLedger(Struct):
         return [(from_row(row), Phase(row["latest"])) for row in rows]
 
     def stopped_groups(self) -> Collection[str]:
-        """Return the groups of targets, such as Deployments, that get no more faults until a failed run is analysed.
+        """Return the groups, such as Deployments, that are excluded from faults until a failed run is analysed.
 
         The oldest ledger format does not track this, so the result is empty for such a ledger.
         """
@@ -357,7 +357,7 @@ class SqlLedger(Struct):
             return connection.value(query, since=to_timestamp(since)) or 0
 
     def start_of_runs(self, since: datetime) -> int:
-        """Find where to start reading the ledger to get every event of the runs that were active since ``since``.
+        """Find the ledger row to start reading from, in order to cover all runs that were active at or after ``since``.
 
         Return the number of the last row that can be skipped. It may be well before ``since``, because a run may have
         started earlier. If there are very many events after ``since``, return 0, because reading the whole ledger is

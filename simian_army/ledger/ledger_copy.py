@@ -28,7 +28,7 @@ _PAGE = 1000  # rows per batch
 
 
 def copy_ledger(old: SqlLedger, new: SqlLedger, progress: Progress) -> Sequence[str]:
-    """Copy all events that ``new`` lacks, along with the derived tables of active faults and stopped groups.
+    """Copy all events that ``new`` lacks, along with the derived tables of active faults and blocked groups.
 
     The copy is a single transaction that is verified before it commits. It is therefore all or nothing, and can be
     retried after an interruption. ``old`` is not modified.

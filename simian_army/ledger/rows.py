@@ -91,7 +91,7 @@ def from_row(row: Row) -> AuditEvent:
 
 
 def read_attempt_data(row: Row) -> tuple[datetime, IntentData]:
-    """Return an event row's timestamp, and the part of its data that is needed to build an ``Attempt``.
+    """Return an event row's timestamp, and the data needed to build a summary of its fault (an ``Attempt``).
 
     For speed, only the keys in ``AttemptKeys`` are decoded.
 
@@ -119,7 +119,7 @@ def read_subject_data(row: Row, column: str) -> IntentData:
 
 
 class FaultStep(Value):
-    """The part of an event that the fault tables store: what happened to which fault.
+    """The subset of an event that the fault tables store. It identifies the fault and what happened to it.
 
     - ``awaits_outcome``: the event is the INTENDED event of a fault that will be judged.
     - ``is_bad``: the event reports a failed outcome for the fault.

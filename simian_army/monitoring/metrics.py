@@ -115,7 +115,9 @@ class Metrics:
             "notices": counter("notices", "Notifications, by result: sent, retried, failed or dropped", "result"),
         }
         self._histograms = {
-            "injection": histogram("injection", "Time from recording a planned fault to injecting it", SHORT_STEPS),
+            "injection": histogram(
+                "injection", "Time between recording a fault in the ledger and injecting it", SHORT_STEPS
+            ),
             "hold": histogram("hold", "Time from injecting a fault to starting its revert", LONG_STEPS),
             "revert": histogram("revert", "Time from starting a revert to verifying it", SHORT_STEPS),
             "recovery": histogram("recovery", "Time from the end of a fault to the group's recovery", LONG_STEPS),
@@ -219,7 +221,9 @@ class Metrics:
         for (namespace, rule, severity), number in self.finding_counts.by_labels().items():
             counts[self._namespace_label(namespace), self._rule_label(rule), severity] += number
         findings = GaugeMetricFamily(
-            "simian_findings", "Problems found by the latest runs of read-only monkeys", labels=FindingLabels._fields
+            "simian_findings",
+            "Problems found by the latest runs of report-only monkeys, such as conformity",
+            labels=FindingLabels._fields,
         )
         for labels, number in counts.items():
             findings.add_metric(labels, number)

@@ -32,7 +32,7 @@ from simian_army.core.values import Value, replace
 MAX_OPEN = 10_000  # the most active faults that are tracked; budgets allow far fewer
 
 SHOWN_AFTER = 120.0
-"""How long a workload is still reported as affected after its fault ends, in seconds.
+"""How long the metrics continue to show a workload as affected after its fault has ended, in seconds.
 
 Without this delay, a short fault could start and end between two Prometheus scrapes.
 """

@@ -51,7 +51,7 @@ class MarkScan(Value):
     orphans: Orphans
 
     def revert_orphans(self, start: ScanStart) -> int:
-        """Revert each marked fault that no process is handling, and return how many. Warn about invalid marks.
+        """Revert orphaned faults that are found through their marks, and return the count. Warn about invalid marks.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -91,7 +91,7 @@ class MarkScan(Value):
         if history.status is FaultStatus.REVERTED:
             self.orphans.warnings.write(_replayed(target, mark, run))
             return False
-        why = f"the target has a fault mark from run {mark.run}, but that run is not in the ledger"
+        why = f"the target is marked as having a fault from run {mark.run}, but that run is not in the ledger"
         if history.status is FaultStatus.UNPROVED:
             why = (
                 f"run {mark.run} is recorded as {history.end_phase}, but its fault mark is on the target, so "

@@ -49,7 +49,7 @@ class RecordScan(Value):
     def revert_orphans(
         self, records: Sequence[CheckedRecord], known: Collection[tuple[str, str]], last_seq: int
     ) -> int:
-        """Revert the faults in these watchdog records that no process is handling, and return their number.
+        """Revert the orphaned faults in these watchdog records, and return how many there were.
 
         Faults in ``known`` are skipped. It holds the ``(run id, target id)`` of each fault that this process is
         handling or that is active in the ledger. ``last_seq`` is the number of the ledger's last row when the scan

@@ -37,7 +37,7 @@ Those namespaces (or other scopes) are searched for leftover faults, even if the
 """
 
 OVERLAP = timedelta(hours=1)
-"""Each scan rereads this much of the ledger history that the previous scan covered, in case agents' clocks differ."""
+"""How far each ledger scan overlaps with the previous one, to allow for clock skew between agents."""
 
 SETTLE_INTERVAL, SETTLE_TIMEOUT = 0.1, 10.0
 """The poll interval and the timeout of ``settle``, in seconds."""

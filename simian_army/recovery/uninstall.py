@@ -35,7 +35,7 @@ class Uninstaller(Value):
     - ``leftover_finders``: functions that look for objects that faults left behind, such as backups of Secrets. Each
       returns messages that describe the objects and what to do with them.
     - ``reports``: the fleet's policy reports, which are deleted too; None if the fleet writes none.
-    - ``has_game_days``: true if teams may have created GameDay objects, which are not deleted.
+    - ``has_game_days``: true if teams may have created GameDay resources, which are not deleted.
     """
 
     names: OwnNames

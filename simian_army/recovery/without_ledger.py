@@ -33,7 +33,9 @@ WORKERS = 8
 RETRY_AFTER = 0.5
 """Seconds between revert attempts."""
 OLD = timedelta(days=1)
-"""How long after its deadline a fault's mark counts as old. The user must give the run ID to revert such a fault.
+"""A fault's mark is considered stale this long after its deadline.
+
+The user must then specify the run ID to revert the fault.
 
 An old mark may belong to a fault that was already reverted, if the target was later restored from a backup. Without the
 ledger, there is no way to know.

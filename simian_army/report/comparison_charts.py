@@ -53,7 +53,7 @@ def comparison_axis(judgement: Judgement, faults: Sequence[InjectedFault]) -> Ax
 def metric_charts(
     metric: MetricResult, judgement: Judgement, faults: Sequence[InjectedFault], axis: Axis
 ) -> Iterator[Plot]:
-    """Yield a chart of one metric, with a line for the pods or instances that faults affected and a line for the rest.
+    """Yield a chart of one metric, with one line for the affected group and one for the control group.
 
     If there is statistical evidence that the metric got worse, a second chart shows how that evidence changed over
     time.

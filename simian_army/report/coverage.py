@@ -10,7 +10,7 @@ from simian_army.report.model import Status
 from simian_army.results.coverage import MAX_AGE, NOT_OPTED_IN, TESTED, Coverage, WorkloadCoverage
 
 NAMED = 10
-"""The maximum number of workloads to list by name in one table row or sentence. The rest are only counted."""
+"""The maximum number of workloads to list by name in one table row or sentence. The rest appear as a count."""
 
 NOT_APPLICABLE = "-"
 

@@ -24,7 +24,7 @@ from simian_army.results.requests import RequestTotals
 
 Status: TypeAlias = Literal["failed", "inconclusive", "passed", "skipped"]
 
-WHOLE_DAY = "Steady state from the first step to the last"
+WHOLE_DAY = "Steady state throughout the game day"
 """The title of the report section that covers a whole game day. Every other section covers one step."""
 
 WORST_FIRST: Sequence[Status] = ("failed", "inconclusive", "passed", "skipped")

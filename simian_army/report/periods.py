@@ -272,6 +272,6 @@ def _evidence(ledger: SqlLedger, since: datetime) -> LedgerRows:
     verified = (
         f"Ledger verification failed: {join_first(problems, 3, '; ')}"
         if problems
-        else "These rows were verified and are unchanged"
+        else "These ledger rows were verified and are unchanged"
     )
     return LedgerRows(first, last.seq if last else 0, last.hash if last else "", verified)

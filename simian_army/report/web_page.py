@@ -34,8 +34,8 @@ LEGEND = {
     "planned": "planned time",
     "recovery": "waiting for recovery",
     "values": "values",
-    "affected": "affected members",
-    "others": "other members",
+    "affected": "affected group",
+    "others": "control group",
     "evidence": "evidence of harm",
     "sent": "sent",
     "lost": "failed",
@@ -53,7 +53,7 @@ LEGEND = {
 """Maps the CSS class of each shape in a chart to its label in the legend."""
 
 SHOWN = 3
-"""A run's charts name at most this many faults and plot at most this many metrics. The tables list all of them."""
+"""The maximum number of faults and of metrics to show in a run's charts. The report's tables list all of them."""
 
 
 class Line(Value):

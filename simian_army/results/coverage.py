@@ -1,4 +1,4 @@
-"""The data model for the coverage table, which shows the tests and faults that each workload has recently undergone.
+"""The data model for the coverage table, which shows each workload's recent test and fault results.
 
 simian_army/app/coverage.py reads the data and builds the table.
 """
@@ -47,7 +47,7 @@ _LONGEST_NUMBER = 6  # digits of a revision number; a pod-template-hash, which m
 
 
 class Cell(Value):
-    """A cell in the coverage table, which shows how one workload did in one test or under one kind of fault.
+    """A cell in the coverage table, which shows one workload's result for one test or fault kind.
 
     ``run`` and ``at`` are the run id and the time of that result. They are unset if there is no result.
     """

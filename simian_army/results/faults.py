@@ -80,7 +80,7 @@ def _harm(fault: FaultRecord) -> Problems:
 
 
 def _who_did_not_recover(fault: FaultRecord, judged: AuditEvent) -> str:
-    """Return the details of a failed outcome, prefixed with the names of any workloads that did not recover."""
+    """Return the reason why a test failed, prefixed with the names of any workloads that did not recover."""
     detail = detail_of(judged)
     if fault.judgement.coded_detail.code is not Code.NOT_RECOVERED:
         return detail
@@ -124,7 +124,7 @@ _PROBLEMS: Sequence[tuple[Word, Callable[[FaultRecord], Problems]]] = (
 
 
 def _success(fault: FaultRecord) -> str:
-    """Describe why a fault passed: how long it lasted, and how quickly its target recovered."""
+    """Explain a fault's passing result: how long the fault lasted, and how quickly its target recovered."""
     held = f"{held_text(fault)}; " if fault.is_held else ""
     seconds = fault.recovery_seconds
     recovered = "" if seconds is None else f"recovered after {seconds:g} s: "

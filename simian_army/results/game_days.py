@@ -153,5 +153,8 @@ def stored_result(state: str, reason: str, *, dry_run: bool = False) -> Result:
 
 
 def _as_expected(found: Result) -> str:
-    """Return the result's reason prefixed with "as expected", for a step that expected its fault to be denied."""
+    """Prefix the result's reason with "as expected".
+
+    Used for game day steps in which a denial is the expected result.
+    """
     return f"as expected, {found.reason[:1].lower()}{found.reason[1:]}"

@@ -223,7 +223,7 @@ class SteadyStateRecord(Struct):
     def add_sample(self, stage: Stage, targets: Sequence[Target] = (), passed: float = 0.0) -> Reason:
         """Run each probe once and record the results.
 
-        If the steady state is broken or unknown, return the reason, so that the caller can skip or end the fault.
+        If the steady state is violated or unknown, return the reason, so that the caller can skip or end the fault.
         Otherwise, return an empty reason.
 
         ``passed`` is the number of seconds since the last fault ended.

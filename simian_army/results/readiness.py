@@ -175,7 +175,7 @@ def _means(name: str, groups: Iterable[str], targets: Iterable[Target] = ()) -> 
 
 
 def _with_flagger_workloads(groups: Iterable[str]) -> Iterator[str]:
-    """Yield these workload names, plus the names of the workloads that each Flagger Canary among them may manage.
+    """Yield these workload names. For each Flagger Canary, also yield the workloads that it may manage.
 
     For a Canary called ``web``, those are the Deployments and DaemonSets called ``web`` and ``web-primary``.
     """

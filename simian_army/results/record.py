@@ -182,7 +182,7 @@ class RunRecord(Struct):
 
     - ``began``: the run's start time. ``all_injected``: true if the run will inject no more faults.
     - ``error``: why the run could not be carried out.
-    - ``would_be_injected``: the names of the targets that would get a fault if this were not a dry run.
+    - ``would_be_injected``: the names of the targets that would be affected if this were not a dry run.
     - ``pending``: the name and approval command of each target whose fault awaits approval, by target id.
     - ``fired``: the data of the run's first event. ``summary``: the data of its last event, including the denials.
     - ``withdrawn``: the name and reason of each fault that was denied just before its injection. ``late_verdicts``: the
@@ -376,8 +376,8 @@ def reverted_by_watchdog(proof: str) -> Reason:
 
 
 def broken_steady_state(detail: str) -> Reason:
-    """Build the ``Reason`` to record when a fault is ended because the steady state is broken."""
-    return Reason(Code.STEADY_STATE_BROKEN, f"the steady state is broken: {detail}")
+    """Build the ``Reason`` to record when a fault is ended because the steady state is violated."""
+    return Reason(Code.STEADY_STATE_BROKEN, f"the steady state is violated: {detail}")
 
 
 def is_early(why: Reason, seconds_left: float) -> bool:

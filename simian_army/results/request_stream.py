@@ -29,7 +29,7 @@ The rest of this module calls this the "high rate".
 """
 
 FAILURES, WINDOW = 3, 2.0
-"""At the high request rate, ``FAILURES`` failed requests within ``WINDOW`` seconds break the steady state."""
+"""At the high request rate, the steady state is violated if ``FAILURES`` requests fail within ``WINDOW`` seconds."""
 
 TOO_MANY_REQUESTS = 429
 
@@ -248,7 +248,7 @@ class RequestStream(Struct):
         )
 
     def _outage_start(self, failed: _Request) -> float | None:
-        """Record a failed request. If it breaks the steady state, return the time at which the outage began."""
+        """Record a failed request. If it violates the steady state, return the time at which the outage began."""
         if not failed.is_fast:
             return failed.sent
         insort(self._fast_failures, failed.sent)  # a timeout is known later than a refusal that followed it

@@ -42,7 +42,7 @@ from simian_army.results.measuring import SteadyStateRecord, unknown_steady_stat
 from simian_army.results.request_stream import RequestSource
 
 UNCOMPARED = Reason(Code.TAKEN_OVER, "the process comparing the metrics exited, and the comparison cannot be resumed")
-"""The reason given for ending a fault early when its process exited in the middle of a metric comparison.
+"""The reason recorded when a fault is ended early because the process that was comparing its metrics exited.
 
 The process that takes over the fault cannot resume the comparison.
 """
@@ -355,13 +355,13 @@ def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Con
 def _with_conclusion(event: AuditEvent, conclusion: Conclusion) -> AuditEvent:
     """Return a fault's outcome event, updated with the steady-state result.
 
-    If the steady state was broken, the fault fails. If the steady state is unknown, a pass becomes inconclusive.
+    If the steady state was violated, the fault fails. If the steady state is unknown, a pass becomes inconclusive.
     """
     data = OutcomeData.of(event)
     if conclusion.result == "broken":
         is_new = data.outcome == BAD and data.coded_detail.code is not Code.STEADY_STATE_BROKEN
         own = f"; {data.detail}" if is_new else ""
-        detail = Reason(Code.STEADY_STATE_BROKEN, f"the steady state was broken: {conclusion.reason}{own}")
+        detail = Reason(Code.STEADY_STATE_BROKEN, f"the steady state was violated: {conclusion.reason}{own}")
         data |= OutcomeData(outcome=BAD, coded_detail=detail)
     elif conclusion.result == "inconclusive" and data.outcome == CLEAN:
         data |= OutcomeData(outcome=INCONCLUSIVE, coded_detail=unknown_steady_state(conclusion.reason))

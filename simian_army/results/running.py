@@ -9,7 +9,7 @@ from simian_army.core.values import Value
 from simian_army.results.record import FaultRecord, RunRecord
 
 BEGINNING = timedelta(minutes=5)
-"""How long a new run is shown as running even though it has not injected a fault.
+"""How long a newly started run is displayed as running before it has injected any fault.
 
 This allows time to check the targets and measure the steady state.
 """

@@ -86,14 +86,14 @@ def _untested_result(run: RunRecord) -> Result:
 
 
 def steady_state_result(conclusion: Conclusion | None) -> list[Result]:
-    """Convert a broken or inconclusive steady state to a ``Result``, returned as a one-item list.
+    """Return a one-item list with the ``Result`` for a steady state that was violated or could not be determined.
 
     The list is empty if the steady state held or was not measured.
     """
     if conclusion is None or conclusion.result == "held":
         return []
     if conclusion.result == "broken":
-        return [result("failed", f"the steady state was broken: {conclusion.reason}", "broken")]
+        return [result("failed", f"the steady state was violated: {conclusion.reason}", "broken")]
     return [result("inconclusive", conclusion.reason, "unknown")]
 
 
@@ -145,7 +145,7 @@ def _with_unmeasured(found: Result, run: RunRecord) -> Result:
 
 
 def _rollout_result(run: RunRecord, rollout: AuditEvent) -> Result:
-    """Return the result of a run that, instead of injecting a fault, checked a workload's health after a rollout."""
+    """Return the result of a run that monitored a workload after a rollout. Such a run injects no faults."""
     if run.harm:
         checks = (event for event in run.findings if FindingData.of(event).rule == ROLLBACK_CHECK)
         return result(

@@ -135,7 +135,7 @@ def _of_record(held: HeldFault) -> ReleaseWait:
 def _recovering(
     ledger: SqlLedger, faults: Sequence[tuple[AuditEvent, AuditEvent | None]], now: datetime
 ) -> Iterator[ReleaseWait]:
-    """Yield a release blocker for each fault whose workloads have not yet been seen to recover or fail.
+    """Yield a release blocker for each fault whose outcome is not known yet.
 
     ``faults`` holds the events that started and ended each fault.
 

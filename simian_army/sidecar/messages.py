@@ -41,7 +41,7 @@ Its value is a timestamp, which is never compared with a clock: only the change 
 """
 
 ENDING = "simian-army/ending"
-"""The pod annotation with which the agent instructs the sidecar to end the fault.
+"""The pod annotation that the agent sets to make the sidecar end the fault.
 
 The agent sets it to the current time once the Service no longer routes to the proxy pods, either because the agent
 restored the Service or because another user or controller overwrote it. Clients of an external host may keep connecting

@@ -161,7 +161,7 @@ class FaultHarness(RenamedValue):
         return result
 
     def restored(self, fault: Fault, mark: Mark, before: Json, when: str) -> None:
-        """Revert the fault, then check that the platform matches the snapshot ``before`` and that the mark is gone.
+        """Revert the fault, then check that the platform matches the snapshot ``before`` and that the mark was removed.
 
         Raises:
             Nonconformity: the revert or the check fails; the message begins with ``when``.
@@ -171,7 +171,7 @@ class FaultHarness(RenamedValue):
         self.check_restored(mark, before, when)
 
     def check_restored(self, mark: Mark, before: Json, when: str) -> None:
-        """After a successful revert, check that the platform matches the snapshot ``before`` and that the mark is gone.
+        """After a successful revert, check that the platform matches the snapshot ``before`` and has no fault mark.
 
         Raises:
             Nonconformity: the check fails; the message begins with ``when``.

@@ -1,4 +1,4 @@
-"""Simulate a process crash, a lost response or an unreachable server at a chosen call to a platform."""
+"""Make a chosen platform call fail, to simulate a process crash, a lost response or an unreachable server."""
 
 from __future__ import annotations
 

@@ -49,11 +49,11 @@ class World(Protocol):
         ...
 
     def writes(self) -> int:
-        """Return the number of successful writes made so far through connections that ``port`` returned."""
+        """Return the number of successful writes so far, across all connections created by ``port``."""
         ...
 
     def asked(self) -> Sequence[tuple[str, ...]]:
-        """Return the permission needed by each request made so far through connections that ``port`` returned.
+        """Return the permission that each request has needed so far, across all connections created by ``port``.
 
         The format matches a fault kind's ``permissions``. The result is empty if the platform has no permissions.
         """

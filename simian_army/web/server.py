@@ -28,7 +28,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from simian_army.core.values import Value
 
 MAX_CONNECTIONS = 128
-"""The connection limit. If it is exceeded, the oldest connection of the client with the most connections is closed."""
+"""The connection limit. When it is exceeded, the client with the most connections loses its oldest one."""
 
 MAX_REQUEST = 16 << 10
 """The request size limit in bytes. It applies separately to the headers and the body."""

@@ -18,7 +18,10 @@ WHY = "  - {why: a, remedy: b, owner: c}\n"
     ("text", "expected"),
     [
         (f"whys:\n{WHY * (LEVELS + 1)}", "whys.yaml:1 whys: must list between 1 and 5 causes, but found 6"),
-        ("whys:\n  - {why: a, remedy: '  ', owner: c}\n", "whys.yaml:2 whys[0].remedy: must have 1 or more characters"),
+        (
+            "whys:\n  - {why: a, remedy: '  ', owner: c}\n",
+            "whys.yaml:2 whys[0].remedy: must be at least 1 character long",
+        ),
         (f"run: xyz\nwhys:\n{WHY}", "whys.yaml:1 run: the file is for run xyz, not run abc"),
         ("[]", "the file must contain a YAML mapping"),
         ("", "the file is empty; run `simian analyse RUN --template` to print a template"),

@@ -86,7 +86,7 @@ MISTAKES = {
         ("{also: [{annotation: kubernetes.io/config.mirror, value: x}]}", ".also[0].annotation: the cluster sets this"),
         ("{also: [{label: a, value: x, faults: []}]}", ".also[0].faults: must list at least one fault"),
         ("{also: [{label: a, value: x}, {label: a, value: y}]}", ".also[1]: a is listed twice"),
-        ("{also: [{label: kube-monkey/enabled, value: enabled, faults: [node-cordon]}]}", ".also[0].faults[0]: node-cordon: kube-monkey/enabled is not an opt-in"),
+        ("{also: [{label: kube-monkey/enabled, value: enabled, faults: [node-cordon]}]}", ".also[0].faults[0]: node-cordon: kube-monkey/enabled cannot enable this fault"),
     ],
     "safety.budget": [
         ("{per_day: 1/0}", ".per_day: '1/0' is not a valid rate: use a whole number, or a fraction"),
@@ -231,7 +231,7 @@ MISTAKES = {
         ("{hook: {url: 'http://ci'}}", ".hook: the hook would never be called; add `after_rollout: 10m`"),
         ("{watch: [{name: a, steady_state: [{workload: a/b}]}]}", ".watch: add `after_rollout: 10m`"),
         ("{after_rollout: 5m, watch: [{name: a, steady_state: []}]}", ".watch[0].steady_state: must not be empty"),
-        ("{after_rollout: 5m, watch: [{name: a, steady_state: [{node_pressure: true}]}]}", ".watch[0].steady_state[0]: is not tied to a single node"),
+        ("{after_rollout: 5m, watch: [{name: a, steady_state: [{node_pressure: true}]}]}", ".watch[0].steady_state[0]: node probes cannot be used here"),
         ("{after_rollout: 5m, watch: [{name: a, steady_state: [{workload: a/b}]}, {name: a, steady_state: [{workload: a/b}]}]}", ".watch[1].name: two entries"),
     ],
     "monkeys[0].stages": [
@@ -273,7 +273,7 @@ MISTAKES = {
         ),
     ],
     "monkeys[2].judge": [
-        (CLOUD_JUDGE.replace("$members", "i-1") + "every: 1m}", ".metrics[0].dimensions: no dimension uses $members"),
+        (CLOUD_JUDGE.replace("$members", "i-1") + "every: 1m}", ".metrics[0].dimensions: one dimension must be set to $members"),
         (CLOUD_JUDGE + "every: 90s}", ".every: must be a whole number of minutes for CloudWatch"),
         (CLOUD_JUDGE + "control: [web]}", ".every: a fault lasting 300 s yields too few samples"),
     ],

@@ -70,7 +70,7 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
         shop.configure(CORDON_NODES, more="console: {start: true}")
         restarted = f"{visitor.url}/ (you can view, stop and start"
         until("it to begin anew", lambda: restarted in " ".join(log.read_text().split()), BUSY)
-        assert "The fleet was not halted" in visitor.post("/resume", reason="why not").text
+        assert "There was no halt to lift" in visitor.post("/resume", reason="why not").text
         assert opened.read_text() == f"{visitor.url}/\n"
 
 

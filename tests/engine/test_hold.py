@@ -96,7 +96,7 @@ def test_a_fault_that_is_stopped_before_its_effect_was_seen_proves_nothing() -> 
     fault_holder, held = setup.fault_holder(), setup.inject()
     fault_holder.hold(held)
     fault_holder.expect_effect(held)
-    fault_holder.end(held.run.id, "the steady state is broken")
+    fault_holder.end(held.run.id, "the steady state is violated")
     fault_holder.tick()
     assert observe_effect(fault_holder.context, held, lambda: fault_holder.was_stopped(held)) is None
     assert setup.ledger.phases() == ["reverted"], "and not no_effect, which the revert looks like"
@@ -197,7 +197,7 @@ def test_an_injection_that_may_have_happened_is_reverted_and_a_refused_one_is_no
         raise ConnectionError("cut off")
     fault_holder.tick()
     assert setup.kind.reverts == ["b"]
-    assert "the fault may or may not have been injected: cut off" in setup.ledger.events[-1].data["why"]
+    assert "it is unknown whether the fault was injected: cut off" in setup.ledger.events[-1].data["why"]
 
 
 def test_a_fault_whose_effect_somebody_undid_ends_unless_it_has_not_taken_effect_yet() -> None:

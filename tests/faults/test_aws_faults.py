@@ -393,6 +393,6 @@ def test_a_mark_that_was_written_and_cannot_be_read_back_is_unknown() -> None:
     region: Any = SimpleNamespace(act=lambda *_, **__: None)
     tagger = Tagger(region, Arn("ec2", "r", "1", "i-1"), INSTANCE, read_tags().__next__, FakeClock())
     with pytest.raises(
-        Unknown, match="the fault's mark was written, but could not be verified or removed: ExpiredToken"
+        Unknown, match="the fault's tags were written, but could not be verified or removed: ExpiredToken"
     ):
         tagger.put(sign(STOP))

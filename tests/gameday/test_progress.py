@@ -184,13 +184,13 @@ def test_a_recovery_that_is_seen_later_does_not_undo_a_bad_outcome(log: GameDayL
     recovered = replace(CLEAN, key="judged/run/web-1")
 
     log.ledger.append(event(Phase.INTENDED, **fault_json(fault, NOON), recovery_limit=300))
-    log.record_bad_outcome("run", "web-1", "the steady state was broken")
+    log.record_bad_outcome("run", "web-1", "the steady state was violated")
     with pytest.raises(AlreadyThere):
         log.ledger.append(recovered)
 
     (attempt,) = log.ledger.attempts(NOON)
     assert attempt.line
-    assert (attempt.group, attempt.line.outcome) == ("shop/Deployment/web", "the steady state was broken")
+    assert (attempt.group, attempt.line.outcome) == ("shop/Deployment/web", "the steady state was violated")
 
 
 def test_a_step_whose_targets_the_agent_cannot_read_does_not_start(log: GameDayLog) -> None:

@@ -38,7 +38,7 @@ def test_a_fault_that_doubles_the_latency_is_stopped_after_seven_samples() -> No
     assert [answer.stop for answer in answers[5:8]] == [None, "harm", "harm"]
     judgement = judge.conclude()
     assert (judgement.verdict, judgement.score, judgement.stopped, judgement.cause) == ("fail", 0, 7, "harm")
-    assert "higher on affected members" in judgement.reason
+    assert "higher in the affected group" in judgement.reason
 
 
 def test_a_fault_without_harm_passes_also_if_the_load_doubles_for_all() -> None:
@@ -59,7 +59,7 @@ def test_a_little_harm_that_is_allowed_passes() -> None:
 def test_groups_that_differ_already_are_refused() -> None:
     (problem,) = Judge([LATENCY]).check_before([latencies(1, 1.2)], [latencies(2)])
 
-    assert problem.startswith("latency: the groups already differ before the fault: 19 % higher on affected members")
+    assert problem.startswith("latency: the groups already differ before the fault: 19 % higher in the affected group")
 
 
 def test_a_guard_that_changes_slowly_needs_more_time() -> None:
@@ -67,7 +67,7 @@ def test_a_guard_that_changes_slowly_needs_more_time() -> None:
 
     problems = Judge([LATENCY]).check_before([slow], [latencies(2)])
 
-    assert problems == ["latency: the metric varies too slowly to judge from 60 samples; at least 84 are needed"]
+    assert problems == ["latency: consecutive samples are correlated, so at least 84 are needed (60 planned)"]
 
 
 def test_two_samples_past_a_hard_limit_stop_the_fault() -> None:
@@ -76,7 +76,7 @@ def test_two_samples_past_a_hard_limit_stop_the_fault() -> None:
     assert judge.add_sample([600], [100]).stop is None
     answer = judge.add_sample([700], [100])
 
-    assert (answer.stop, answer.reason) == ("limit", "latency: 700 on affected members; the limit is 500")
+    assert (answer.stop, answer.reason) == ("limit", "latency: 700 in the affected group; the limit is 500")
     assert judge.conclude().verdict == "fail"
 
 
@@ -106,7 +106,7 @@ def test_nothing_passes_without_an_answer_from_every_guard() -> None:
     [
         (2, 0, "8 of 10 metrics are within their thresholds over 60 samples; 2 inconclusive"),
         (3, 0, "3 of 10 metrics are inconclusive or have no data"),
-        (0, 1, "m0 regressed: 99 % higher on affected members"),
+        (0, 1, "m0 regressed: 99 % higher in the affected group"),
     ],
 )
 def test_a_pass_needs_an_answer_on_most_metrics_and_a_high_score(unclear: int, worse: int, reason: str) -> None:

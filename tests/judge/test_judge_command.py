@@ -70,9 +70,9 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
             [0.001] * 60,
             [0] * 60,
             FAIL,
-            "in 60 of 60 samples, affected members report a nonzero value while the others report 0; a percent",
+            "in 60 of 60 samples, the affected group reports a nonzero value while the control group reports 0; a percent",
         ),
-        ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "in 20 of 60 samples, affected members report a nonzero"),
+        ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "in 20 of 60 samples, the affected group reports a nonzero"),
         ([-1] * 60, [1] * 60, UNCLEAR, "negative in 60 of 60 samples; a percentage of a negative value is meaningless"),
         ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: found 5, but need 7"),
         (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, ", because correlated samples are averaged in blocks"),
@@ -93,7 +93,7 @@ def test_the_rules_of_kayenta_give_its_score(tmp_path: Path) -> None:
     done = run_simian("judge", new, old, "--kayenta", cwd=tmp_path)
     assert (done.returncode, done.stdout.splitlines()[-1]) == (
         FAIL,
-        "fail: latency regressed: 0.0972 to 0.103 higher on affected members; the score is 0 (pass: 95 or higher, fail: below 75)",
+        "fail: latency regressed: 0.0972 to 0.103 higher in the affected group; the score is 0 (pass: 95 or higher, fail: below 75)",
     )
 
 
@@ -247,7 +247,7 @@ def test_a_server_that_fails_half_way_never_passes(tmp_path: Path, broken: Answe
     with serving(answer) as server:
         done = compare_versions(server.url, tmp_path)
     assert done.returncode == UNCLEAR
-    assert "inconclusive: errors: no data from affected members" in done.stdout
+    assert "inconclusive: errors: no data from the affected group" in done.stdout
 
 
 @pytest.mark.parametrize(

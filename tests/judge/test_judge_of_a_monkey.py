@@ -73,4 +73,4 @@ def test_harm_ends_the_fault_and_is_explained(tmp_path: Path, proxies: ToxiServe
     begins = CLOCK.now().timestamp() + 3
     done = slow_down_one(tmp_path, proxies, lambda _query, time: 2.0 if begins < time < begins + 15 else 0.1)
     assert done.returncode == FAILED
-    assert "on affected members; the limit is 1" in done.stdout
+    assert "in the affected group; the limit is 1" in done.stdout

@@ -97,7 +97,7 @@ def test_just_before_a_renewal_there_is_still_time_for_an_act(tmp_path: Path) ->
         (
             "{embedded: true}",
             "leader: {namespace: chaos}\n",
-            "leader.namespace: a Lease requires a real .not embedded. Kubernetes cluster",
+            "leader.namespace: a Lease requires a real .not simulated. Kubernetes cluster",
         ),
     ],
 )

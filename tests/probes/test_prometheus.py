@@ -101,7 +101,7 @@ def test_a_query_is_filled_with_the_values_of_the_target() -> None:
         (
             'up{a="$node"}',
             pod(),
-            "has no value for $node; use this probe only for monkeys whose targets provide that variable",
+            "has no value for $node; remove that placeholder, or restrict the probe to monkeys whose targets have a value for it",
         ),
         ('up{a="$name"}', pod("\ud800"), "cannot be used in a query"),
     ):

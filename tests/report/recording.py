@@ -126,7 +126,7 @@ def slow_latency(start: float) -> Judgement:
         "latency",
         "guard",
         "harmed",
-        "102 % higher on affected members",
+        "102 % higher in the affected group",
         affected=slow,
         unaffected=usual,
         evidence=evidence,

@@ -87,14 +87,14 @@ def test_a_pod_that_two_guards_deny_is_one_test_case_with_both_reasons(ledger: S
 
 def test_a_failed_report_says_first_whether_it_is_still_broken(ledger: SqlLedger) -> None:
     recorder = Recorder(ledger)
-    recorder.fault("run", outcome="bad", detail="the steady state was broken: slow")
+    recorder.fault("run", outcome="bad", detail="the steady state was violated: slow")
     end = NOON.timestamp() + 60
     recorder.steady_state("run", "broken", Sample(end - 9, 20.0, fine=True), Sample(end - 1, 812.0, fine=False))
     recorder.steady_state("run", "broken", Sample(end + 2, 812.0, fine=False))
     report = recorder.report("run")
     assert (
         report.summary
-        == "The steady state was broken: slow. The problem began during the fault, and was still ongoing at the last sample, 2 s after the fault ended."
+        == "The steady state was violated: slow. The problem began during the fault, and was still ongoing at the last sample, 2 s after the fault ended."
     )
     assert [step.text.partition(".")[0] for step in report.advice] == [
         "Check whether health page shop has since recovered",
@@ -232,7 +232,7 @@ def test_a_game_day_shows_the_steady_state_of_the_step_that_broke_it(ledger: Sql
     slow = [Sample(NOON.timestamp() + seconds, 812.0, fine=False) for seconds in (1, 61)]  # the fault takes 60 s
     recorder.steady_state(day.id, "broken", *slow, number=1)
     log.end_step(day, 1, "broken", "step 1: slow")
-    log.record_bad_outcome("run", recorder.pod.id, "the steady state was broken: slow")
+    log.record_bad_outcome("run", recorder.pod.id, "the steady state was violated: slow")
     log.end(day, "broken", "step 1 did not go as expected. Slow.")
     report = read_game_day(log, list(ledger.query(run=day.id)), "shop")
     first, second = report.runs
@@ -250,10 +250,10 @@ def test_a_game_day_shows_the_steady_state_of_the_step_that_broke_it(ledger: Sql
     xml = write(report, Format.JUNIT)
     assert problems(xml) == []
     (workload,) = read_period(ledger, NOON, recorder.clock.now(), "shop").workloads
-    assert (workload.bad, workload.result) == (1, "pod-failure: failed. The steady state was broken: slow.")
+    assert (workload.bad, workload.result) == (1, "pod-failure: failed. The steady state was violated: slow.")
     suites = pytest.importorskip("junitparser").JUnitXml.fromstring(xml)
     assert [[(case.name, [result.message for result in case.result]) for case in suite] for suite in suites] == [
-        [("pod-failure on pod shop/web-1", ["The steady state was broken: slow."]), ("health page shop", ["slow"])],
+        [("pod-failure on pod shop/web-1", ["The steady state was violated: slow."]), ("health page shop", ["slow"])],
         [("Step 2: A node is lost", ["Not started, because the game day ended first."])],
     ]
 
@@ -288,16 +288,16 @@ def test_a_comparison_that_fails_names_the_metrics_that_got_worse(ledger: SqlLed
     recorder = Recorder(ledger)
     recorder.fault("run", outcome="clean")
     metrics = (
-        MetricResult("latency", "guard", "harmed", "102 % higher on affected members"),
+        MetricResult("latency", "guard", "harmed", "102 % higher in the affected group"),
         MetricResult("memory", "scored", "ok", "as before"),
     )
     judge = msgspec.to_builtins(Judgement("fail", "latency got worse", 50.0, 1.0, metrics, 12))
     recorder.record("run", Phase.CONCLUDED, **to_data(Conclusion("broken", "latency got worse", judge=judge)))
     report = recorder.report("run")
-    assert (report.status, report.summary) == ("failed", "The steady state was broken: latency got worse.")
+    assert (report.status, report.summary) == ("failed", "The steady state was violated: latency got worse.")
     for form in (Format.MARKDOWN, Format.HTML):
         text = write(report, form)
-        assert "102 % higher on affected members" in text
+        assert "102 % higher in the affected group" in text
         assert "memory" not in text
 
 

@@ -136,7 +136,7 @@ def recovered_too_late(run: Recording) -> None:
 def broke_the_steady_state(run: Recording) -> None:
     run.inject()
     run.revert(5, Reason(Code.STEADY_STATE_BROKEN, "it answers 500"))
-    run.judge("bad", "the steady state was broken: it answers 500")
+    run.judge("bad", "the steady state was violated: it answers 500")
     run.measure("broken", "it answers 500")
 
 
@@ -202,7 +202,7 @@ def only_reported(run: Recording) -> None:
 TABLE = (
     Happened("the group did not recover", did_not_recover, "failed", 1, notified=True),
     Happened("the group recovered too late", recovered_too_late, "failed", 1, notified=True),
-    Happened("the steady state broke", broke_the_steady_state, "failed", 1, notified=True),
+    Happened("the steady state was violated", broke_the_steady_state, "failed", 1, notified=True),
     Happened("it could not be reverted", could_not_be_reverted, "failed", 1, notified=True),
     Happened("it was reverted long after its time", was_reverted_later, "failed", 1, notified=True),
     Happened("somebody reverted it early", ended_by("reverted by ann@laptop: enough"), "inconclusive", 4),

@@ -31,7 +31,7 @@ class Page:
         self.stream = RequestStream(source, self.clock, spawn=lambda work: work())
 
     def breaks(self, slow_samples=0):
-        """Run the high rate to its end, then the low rate. Return whether the steady state broke."""
+        """Run the high rate to its end, then the low rate. Return whether the steady state was violated."""
         self.stream.speed_up(AFTER)
         answers = [self.stream.sample()]
         for _ in range(slow_samples):

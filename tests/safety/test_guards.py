@@ -200,7 +200,7 @@ def test_a_monkey_stays_in_its_segment(segment: Segment, target: Target, reason:
 
 def test_a_segment_of_zones_alone_is_not_called_missing() -> None:
     reason = allowed(SegmentGuard({"pods": Segment(zones=("eu-1a",))})(scene(pod())))
-    assert reason == "not applicable: the segment for monkey pods restricts only zones"
+    assert reason == "not applicable: monkey pods sets only segment.zones"
 
 
 @pytest.mark.parametrize(
@@ -295,8 +295,8 @@ def test_clocks_that_differ_deny() -> None:
     assert allowed(check(7.0, doubt=2.0)), "the answer took 4 s"
     assert "took 12 s to respond" in denied(check(0.0, doubt=6.0), final=True)
     assert "was last read 61 s ago; the limit is 60 s" in denied(check(0.0, read_ago=61), final=True)
-    for identity in (CLUSTER, None):
-        assert "sent no Date header" in denied(SkewGuard()(scene(identity=identity)), final=True)
+    for identity, reason in ((CLUSTER, "sent no Date header"), (None, "is unknown")):
+        assert reason in denied(SkewGuard()(scene(identity=identity)), final=True)
     assert denied(SkewGuard()(scene(proxy()))), "not final: another toxiproxy may have a clock"
 
 
@@ -337,10 +337,7 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
     assert "the stuck faults are of other kinds and on other workloads" in allowed(guard(scene(recent=[stuck(cart)])))
-    assert (
-        allowed(guard(scene(recent=[replace(stuck(), open=False)])))
-        == "no earlier fault is stuck after a failed revert"
-    )
+    assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "there are no unresolved revert failures"
     nodes = (node("n1"), node("n2"))
     assert denied(guard(scene(nodes[0], "node-taint", recent=[stuck("", target="uid-n2")], peers=nodes)))
 

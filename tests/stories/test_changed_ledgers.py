@@ -42,7 +42,7 @@ def test_a_fault_that_was_held_at_a_crash_moves_with_the_ledger(shop: Shop, caps
     with pytest.raises(ConfigError, match="audit copy --from"):
         once("pods", config=shop.config)
     assert copy(source=OLD, config=shop.config) == 0
-    assert "1 active fault and 0 stopped groups" in capsys.readouterr().out
+    assert "1 active fault and 0 blocked groups" in capsys.readouterr().out
     with shop.app() as app:
         assert app.recovery.recover() == 1
         revert_all(app)

@@ -183,7 +183,7 @@ def test_it_has_not_passed_if_the_old_writer_is_back(account: Account) -> None:
     with account.agent() as app:
         result = end_of(app)
     assert result.word == "inconclusive"
-    assert "effect did not last: the writer is still orders-1" in result.reason
+    assert "effect is no longer present: the writer is still orders-1" in result.reason
 
 
 @pytest.mark.parametrize(

@@ -239,7 +239,7 @@ def test_a_released_probe_that_breaks_ends_the_day(shop: Shop, team: Team, page:
         page.status = 500
         status = team.wait()
     assert (status["result"], web_replicas(shop), shop.evictions()) == ("failed", 4, 0)
-    assert status["message"].endswith("the steady state was broken. Probe front: broken.")
+    assert status["message"].endswith("the steady state was violated. Probe front: broken.")
     assert "127.0.0.1" not in str(status)
 
 

@@ -134,7 +134,7 @@ def test_nothing_is_resumed_if_nothing_was_halted(shop: Shop, capsys: pytest.Cap
     assert resume.resume(config=shop.config, reason="it is over") == 0
     printed = capsys.readouterr().out
     assert "still halted in shop" in printed
-    assert "the fleet was not halted" in printed
+    assert "there was no halt to lift" in printed
     with shop.app() as app:
         assert not list(app.context.ledger.query(phase=Phase.RESUMED))
 

@@ -59,7 +59,7 @@ def test_harm_after_a_fault_stops_the_group(shop: Shop, page: HealthPage, monkey
         page.status = 500
         (detail,) = until("harm to be seen", lambda: outcomes(app), 60)
         page.status = 200
-        assert detail.startswith("the steady state broke after the fault")
+        assert detail.startswith("the steady state was violated after the fault")
         assert f"run {run.id}" in denials(run_monkey(app, "pods", 2))["recovery"]
 
 

@@ -104,6 +104,8 @@ def _parameters() -> Iterator[tuple[str, ...]]:
         for name, meaning in documented_parameters(make).items():
             passed_on = defaults[name].kind is inspect.Parameter.VAR_KEYWORD
             key, default = ("others", "") if passed_on else (f"`{name}`", _quoted(defaults[name].default))
+            if name == "fault" and hasattr(make, "default_faults"):
+                default = ""  # depends on the platform, as the description explains
             yield f"`{monkey}`", key, default, meaning[0].upper() + meaning[1:]
 
 

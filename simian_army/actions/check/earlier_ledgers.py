@@ -1,4 +1,4 @@
-"""Find a fleet's earlier ledgers that contain state missing from the current one.
+"""Detect that a fleet has switched to a new ledger and left state behind in the old one.
 
 Changing `ledger` in the configuration starts an empty ledger. The earlier ledger's halts, blocked workloads and active
 faults are then lost, unless they are copied with `simian audit copy`.
@@ -40,7 +40,9 @@ class ForgottenLedger(Value):
 
     def __str__(self) -> str:
         if not self.place.startswith(SQLITE):
-            return f"the configured ledger is empty, but the file {self.place} was left by a previous ledger"
+            return (
+                f"the configured ledger is empty, but the file {self.place} shows that another ledger was used before"
+            )
         return (
             f"the previous ledger, {self.place}, has {' and '.join(self.in_force) or 'events'} that the "
             "current ledger lacks"
@@ -101,7 +103,11 @@ def refuse_to_forget(context: Context) -> None:
             continue
         if forgotten.in_force:
             raise ConfigError([context.loaded.mistake("ledger", str(forgotten), forgotten.advice)])
-        warn("the ledger is new, so limits and cooldowns start from zero", why=str(forgotten), next=forgotten.advice)
+        warn(
+            "the ledger is new, so no earlier faults count towards limits or cooldowns",
+            why=str(forgotten),
+            next=forgotten.advice,
+        )
 
 
 def _is_of(loaded: LoadedConfig, ledger: SqlLedger, file: Path) -> bool:
@@ -135,7 +141,7 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
     if held:
         yield f"{len(held)} active fault{'s' if len(held) > 1 else ''}"
     if stopped := ledger.stopped_groups():
-        yield f"{len(stopped)} stopped group{'s' if len(stopped) > 1 else ''}"
+        yield f"{len(stopped)} blocked group{'s' if len(stopped) > 1 else ''}"
     if halt := ledger.halted():
         yield f"a halt ({halt.author}: {halt.reason})"
 

@@ -57,7 +57,7 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
                     holds=True, detail=f"blackout: {feed} is readable and not active now; next event: {ahead}"
                 )
             else:
-                detail = f"blackout: {feed} has no events in the next year; is this the right calendar?"
+                detail = f"blackout: {feed} has no events in the next year; check that this is the right calendar"
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
             if early:
                 detail = (

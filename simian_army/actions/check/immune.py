@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from simian_army.app.build import App
 
 NAMED = 3
-"""The maximum number of workloads listed in one line of `simian check` output; the rest are only counted."""
+"""The maximum number of workloads listed in one line of `simian check` output. The rest appear as a count."""
 
 
 def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:

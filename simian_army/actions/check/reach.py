@@ -1,4 +1,4 @@
-"""Warn if the fault budget is too small for a monkey that is meant to inject faults into all of its workloads."""
+"""Warn if the fault budget is too small for a monkey to cover all of its workloads."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NAMED = 3
 def limits_on_reach(
     settings: Settings, number: int, eligible: Sequence[Target], context: EngineContext
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield a warning for each budget limit that is too low to let a monkey inject faults into all of its workloads.
+    """Yield a warning for each budget limit that prevents a monkey from covering all of its workloads.
 
     Each warning is ``(configuration key, problem, suggestion)``. ``number`` is the monkey's index in the configuration.
     Only monkeys with ``each_group`` or ``mode: one-per-group`` are checked, since the others are not meant to cover

@@ -63,7 +63,7 @@ def referenced_deployment(cluster: Kubernetes, rollout: Rollout, found: Json) ->
 
 
 def check_is_newest(rollout: Rollout, found: Json, deployment: Json | None) -> None:
-    """Verify that ``rollout`` is still the latest update to the Argo Rollout, whose live object is ``found``.
+    """Verify that no newer update has superseded ``rollout``. ``found`` is the live Argo Rollout object.
 
     The check also fails if there is a change that the Argo controller has not observed yet.
 

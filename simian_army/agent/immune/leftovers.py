@@ -68,7 +68,7 @@ def _confirm_exists(cluster: Kubernetes, kind: str, namespace: str, name: str) -
 
 
 def _required_objects(template: Json) -> Iterator[tuple[str, str]]:
-    """Yield the kind and name of each ConfigMap and Secret without which the pods cannot start."""
+    """Yield the kind and name of each ConfigMap and Secret that the pods need in order to start."""
     volumes = items_at(template, "spec.volumes")
     containers = items_at(template, "spec.containers") + items_at(template, "spec.initContainers")
     holders = [

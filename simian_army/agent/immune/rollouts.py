@@ -65,7 +65,7 @@ def workloads_to_watch(revisions: Sequence[Revision]) -> dict[str, Revision]:
 
 
 def find_rollouts(known: Mapping[str, Revision], found: Mapping[str, Revision]) -> list[Rollout]:
-    """Return the rollouts that began between two listings, and the Argo Rollouts that advanced a step."""
+    """Compare two workload listings, and return the new rollouts and the Argo Rollouts that advanced a step."""
     rollouts = []
     for uid, now in found.items():
         before = known.get(uid, now)

@@ -64,7 +64,7 @@ class RolloutSettings(Value):
 
 
 class ImmuneSystem(Struct):
-    """Monitors steady states after faults and rollouts. Create a new instance for each term as leader.
+    """Monitors steady states after faults and rollouts. Create a new instance each time the agent becomes the leader.
 
     ``after_fault`` is the number of seconds to watch after a fault; 0 disables these watches. Faults are read from the
     ledger, so their watches survive a change of leader. Rollouts are detected by comparing revisions, so a rollout is
@@ -195,7 +195,7 @@ class ImmuneSystem(Struct):
         watch.follow(progress, now, settings.seconds)
         detail = f"watching the steady state after {rollout}"
         if was_good is False:  # this rollout may be the remedy
-            detail = f"not watching {rollout}: the steady state was already broken"
+            detail = f"not watching {rollout}: the steady state was already violated"
         self._write(watch.found(ROLLOUT, detail, f"{ROLLOUT}/{run.id}", _subject(settings, rollout)))
         if was_good is not False:
             self._watches[workload.id] = watch
@@ -204,7 +204,7 @@ class ImmuneSystem(Struct):
     # Measuring and responding
 
     def _measure(self, watch: Watch) -> bool:
-        """Run the probes once, and react if the steady state broke. Return whether the watch is over."""
+        """Run the probes once, and react if the steady state was violated. Return whether the watch is over."""
         now = self._context.clock.monotonic()
         if any(held.run.entry == watch.record.run.entry for held in self.engine.fault_holder.open()):
             return watch.rollout is None  # the monkey's active run measures this steady state itself
@@ -237,14 +237,14 @@ class ImmuneSystem(Struct):
             if held.fault.target.group in groups and not record.run.dry_run:
                 holder.end(held.run.id, broken_steady_state(conclusion.reason), held.fault.target.id)
         self._write(*record.events(now=True))  # the evidence must survive a crash during the response
-        detail, about = f"the steady state broke after the fault: {conclusion.reason}", OutcomeData()
+        detail, about = f"the steady state was violated after the fault: {conclusion.reason}", OutcomeData()
         if watch.rollout and self.rollouts:
             response = self.rollouts.responder.respond(watch, watch.rollout, conclusion.reason)
             about = OutcomeData(case=response.case, response=response.text)
             if response.has_restored:
                 now, limit = self._context.clock.monotonic(), self._context.recovery_limit.total_seconds()
                 self._rollbacks[watch.rollout.workload.id] = RollbackCheck(watch, response.case, now, limit)
-            detail = f"{watch.rollout} broke the steady state: {conclusion.reason}; {about.response}"
+            detail = f"{watch.rollout} violated the steady state: {conclusion.reason}; {about.response}"
         judged = [watch.judged(target, detail, about) for target in watch.targets.values()]
         self._write(*judged, record.conclusion_event(conclusion))
 

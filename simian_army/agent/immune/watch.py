@@ -18,7 +18,7 @@ from simian_army.results.measuring import SteadyStateRecord
 from simian_army.results.record import ROLLBACK_CHECK
 
 BAD_IN_A_ROW = 3
-"""The steady state counts as broken after this many consecutive probe failures, since isolated ones are normal."""
+"""The steady state counts as violated after this many consecutive probe failures, since isolated ones are normal."""
 
 STALLED_AFTER = 600.0
 """The minimum number of seconds to wait for another new pod to become ready before a rollout counts as stalled.
@@ -77,7 +77,7 @@ class Watch(Struct):
         return bool(self.progress and self.progress.plans_gap) and not self.most_serving and now < self.gap_ends
 
     def is_untouched(self) -> bool:
-        """Return True if the rollout has not affected traffic yet, so it cannot have broken the steady state."""
+        """Return True if the rollout has not affected traffic yet, so it cannot have violated the steady state."""
         return bool(self.progress and self.progress.is_untouched) and not self.most_serving
 
     def wait_out_gap(self, now: float) -> None:
@@ -113,7 +113,7 @@ class Watch(Struct):
             conclusion = self.record.conclude(unfinished or self.unfinished())
             if conclusion.result == "broken":
                 why = (
-                    "a probe failed, but no new pod served traffic"
+                    "a probe failed, but no pod of the new revision had served traffic"
                     if self.is_broken()
                     else f"a probe failed, but fewer than {BAD_IN_A_ROW} times in a row"
                 )

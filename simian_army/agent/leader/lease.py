@@ -1,4 +1,4 @@
-"""The leader lease: acquired by one agent per fleet, renewed in a thread, and lost when it expires.
+"""The leader lease, which one agent per fleet holds at a time. A background thread renews it before it expires.
 
 ``RenewedLease`` implements the timing for all stores. A store is a resource that only one process can hold: a
 Kubernetes Lease, a PostgreSQL lock or a locked file (see the other modules in this package).
@@ -207,7 +207,7 @@ class RenewedLease(Struct):
             return False
 
     def _end_term(self) -> None:
-        """End the term: stop acting as the leader first, then release the lease for other processes."""
+        """Step down as leader, and then release the lease so that another process can acquire it."""
         term, self._term = self._term, None
         if term is None:
             return

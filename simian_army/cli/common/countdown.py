@@ -36,7 +36,7 @@ class Countdown(Struct):
     _due: float = 0.0
 
     def show_run(self, run: RunRecord, then: str, short_then: str = "") -> None:
-        """Show a countdown to the end of the run's current wait, such as the end of a fault.
+        """Show a countdown to whatever the run is waiting for, such as the end of a fault.
 
         ``then`` describes what happens when an active fault ends. For example, "reverted" is shown as ", then
         reverted".

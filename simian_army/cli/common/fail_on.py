@@ -1,7 +1,7 @@
 """The ``--fail-on`` option of `simian once` and `simian gameday`, which makes exit codes stricter for pipelines.
 
-A workload that fails a test gets no more faults until the failure is analysed. Without this option, rerunning a failed
-CI job could therefore pass, simply because the failing workload is skipped.
+A workload that fails a test is excluded from faults until the failure is analysed. Without this option, rerunning a
+failed CI job could therefore pass, simply because the failing workload is skipped.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ FailOnOption = Annotated[
     FailOn | None,
     typer.Option(
         "--fail-on",
-        help="Exit with code 1 if an earlier failure of this test still needs `simian analyse`. "
+        help="Exit with code 1 if this test failed earlier and the failure has not been analysed. "
         "If set to not-tested, also exit with code 1 if nothing was tested.",
     ),
 ]

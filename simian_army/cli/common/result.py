@@ -21,7 +21,7 @@ COLORS: Mapping[Word, str] = {"failed": "red", "inconclusive": "yellow", "not te
 STEADY_STATE_COLORS = {"held": "green", "broken": "red", "inconclusive": "yellow"}
 
 STILL_WATCHED = timedelta(minutes=1)
-"""How long a rollout's monitor may go without writing to the ledger before it is assumed to have stopped.
+"""A rollout's monitor is assumed to have stopped if it writes nothing to the ledger for this long.
 
 A running monitor records its samples more often than this.
 """

@@ -59,7 +59,7 @@ def group_name(attempt: Attempt) -> str:
 
 
 def stopped_group_text(attempt: Attempt) -> str:
-    """Return a message saying that a workload gets no more faults until its failed run is analysed."""
+    """Return a message saying that a workload is excluded from faults until its failed run is analysed."""
     since, outcome = (
         (f"{attempt.stopped.since:%Y-%m-%d %H:%M:%S} UTC", attempt.stopped.outcome) if attempt.stopped else ("", "")
     )

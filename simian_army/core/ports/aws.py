@@ -66,7 +66,7 @@ class AwsPort(Protocol):
         ...
 
     def terminate(self, target: Target) -> None:
-        """Terminate an instance. If it belongs to an Auto Scaling Group, the group replaces it."""
+        """Terminate an instance. If it belongs to an Auto Scaling Group, the group launches a replacement."""
         ...
 
     def protected(self, target: Target) -> bool:

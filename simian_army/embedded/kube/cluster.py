@@ -192,7 +192,7 @@ class Cluster:
 
     @staticmethod
     def _lingers(resource: Resource, obj: Json) -> bool:
-        """Return True if deleting this object leaves it terminating until its controller removes it."""
+        """Return True if this object stays in the Terminating state after deletion, until a controller removes it."""
         if resource == NAMESPACE:
             return bool(spec_of(obj).get("finalizers"))
         return resource == POD and bool(meta(obj).get("deletionGracePeriodSeconds"))

@@ -1,4 +1,4 @@
-"""Estimate how often each group gets a fault.
+"""Estimate how often each group is targeted.
 
 Each group gets two figures: its number of faults in this forecast, which depends on the random seed, and its expected
 weekly average, which does not.
@@ -32,7 +32,7 @@ class Frequency(Value):
 
 
 class FrequencyEstimate(Struct):
-    """Estimates how often each group gets a fault, from the forecasts of many runs.
+    """Estimates how often each group is targeted, from the forecasts of many runs.
 
     Runs pick their targets at random, so each predicted fault is split into fractional shares, which are credited to
     all the candidates that could have been picked:
@@ -84,7 +84,7 @@ class FrequencyEstimate(Struct):
         return self._tried | self._planned.keys()
 
     def over(self, days: timedelta) -> Mapping[str, Frequency]:
-        """Return the fault frequency of each group that could get a fault, highest expected frequency first."""
+        """Return the fault frequency of each group that could be targeted, highest expected frequency first."""
         expected, excluded = Counter[str](), self._refused - self._planned.keys()
         shared: list[tuple[float, Mapping[str, float]]] = list(self._paced)
         for (candidates_id, grouped), faults in self._shares.items():

@@ -1,4 +1,4 @@
-"""Simulate what the ledger will contain at a future time, assuming that every fault until then passes."""
+"""Simulate the ledger's contents at a future time, assuming that all runs until then pass."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ class SimulatedLedger(Struct):
 
     @property
     def hidden(self) -> frozenset[str]:
-        """The ids of the targets that a search would not find, because they are not listed while a fault is active."""
+        """The ids of the targets that are temporarily missing from listings because of an active fault."""
         return frozenset(fault.attempt.target for fault in self._open if fault.hides and fault.attempt.open)
 
     def holder(self, target: str) -> str:

@@ -1,7 +1,7 @@
 """Checks that let `simian why` explain why a monkey would skip a group. They have the same interface as guards.
 
 Two settings can cause a skip: the monkey's mode (how many targets a run selects) and its pace (how often each group
-gets a fault).
+is targeted).
 """
 
 from __future__ import annotations
@@ -125,7 +125,9 @@ HIGHEST = 1 - 2**-20
 
 
 class _ConstantRandom(Random):
-    """A generator that repeats one number, used to find the minimum and maximum number of targets a mode selects.
+    """A fake random number generator that always returns the same value.
+
+    It is used to find the fewest and the most targets that a monkey's ``mode`` can select.
 
     After ten draws it returns random numbers, so that a monkey that retries until the number changes cannot hang.
     """

@@ -90,7 +90,7 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            reason = "not checked: the forecast has already read the maximum number of targets"
+            reason = "not checked: the forecast reached its limit on target lookups"
             return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)
@@ -184,7 +184,7 @@ class Simulation(Struct):
         return replace(forecast, exact=is_exact and were_read)
 
     def check_others(self, tried: Collection[str], at: datetime) -> Iterator[CheckedFault]:
-        """Check whether the guards would allow a fault in the eligible groups that no simulated run happened to pick.
+        """Run the guards on the eligible groups that none of the simulated runs selected.
 
         One target is checked per group. The groups in ``tried`` have already been checked, and are skipped.
         """

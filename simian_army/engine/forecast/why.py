@@ -1,4 +1,4 @@
-"""Explain whether each monkey could inject a fault into a target, now and in its next runs, and if not, why."""
+"""Explain why each monkey can or cannot inject a fault into a target, both now and in upcoming runs."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ class CurrentAnswer(NamedTuple):
 
 @dataclass(slots=True)
 class WhyReport:
-    """Explains whether targets could get a fault. All targets are listed once, when the report is created.
+    """Explains whether targets are eligible for a fault. All targets are listed once, when the report is created.
 
     ``found`` contains each monkey's targets. ``all_targets`` also includes the targets that no monkey selects.
     """
@@ -154,7 +154,7 @@ class WhyReport:
     def about(self, target: Target) -> list[MonkeyAnswer]:
         """Check whether each monkey could inject a fault into the target. Return one result per monkey and fault.
 
-        If the target is a group, such as a Deployment, only its first member is checked, since all of its pods come
+        If the target is a group, such as a Deployment, only its first pod is checked, since all of its pods come
         from the same template.
         """
         return [answer for entry in self.entries.values() for answer in self._answers(entry, target)]
@@ -287,7 +287,7 @@ def advice(answer: MonkeyAnswer, commands: CommandBuilder) -> Advice:
 
 
 def why_report(context: EngineContext, monkeys: Monkeys) -> WhyReport:
-    """Return a report that explains whether individual targets could get a fault, now and in the next runs.
+    """Return a report that explains whether individual targets are eligible for a fault, now and in the next runs.
 
     Raises:
         PlatformError: the targets could not be listed.

@@ -103,7 +103,7 @@ class InstanceStop(Value):
     }
     undo: ClassVar[Mapping[str, str]] = {
         "state": "the instance's previous state, which is always `running`",
-        "schedule": "true if the fault creates a restart schedule, which the revert deletes; otherwise omitted",
+        "schedule": "true if an automatic restart is scheduled in EventBridge Scheduler; the revert cancels it",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -289,7 +289,7 @@ class InstanceStop(Value):
         return self.port.has_mark(obj, revert.mark) or (_state(obj) == "stopped" and not self.port.describe_marks(obj))
 
     def _start(self, revert: _Revert, obj: Json, start: Start) -> Evidence | None:
-        """Start the stopped instance; return a result if there is nothing more to do in this attempt."""
+        """Start the stopped instance. Return the revert's result if this attempt has no further steps."""
         if _STARTED in revert.steps:
             return _under_way(revert.steps)
         if not self._must_start(revert, obj):
@@ -322,7 +322,7 @@ class InstanceStop(Value):
         self._unschedule(revert)
         if self.port.has_mark(obj, revert.mark):
             self.port.unmark(revert.fault.target, revert.mark, obj)
-            steps.append("mark removed" if _STARTED in steps else "already running, mark removed")
+            steps.append("mark removed" if _STARTED in steps else "already running; removed the fault's tags")
             return None
         self._started.discard(revert.mark.mac)
         done = ", ".join(step for step in steps if step != _NO_SCHEDULE)

@@ -48,7 +48,9 @@ class JobSuspend(FieldFault):
         read_params(fault, self.params)
         job = read_unmarked(self.port, fault)
         if value_at(job, _SUSPEND) is True:
-            raise Refused(f"{fault.target} is already suspended, so the revert would wrongly resume it")
+            raise Refused(
+                f"{fault.target} is already suspended, and reverting the fault would resume it unintentionally"
+            )
         conditions = _conditions(job)
         if not _FINISHED.isdisjoint(conditions):
             raise Refused(f"{fault.target} has ended ({', '.join(conditions)}), so there is nothing to suspend")

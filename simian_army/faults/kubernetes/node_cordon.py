@@ -37,7 +37,7 @@ class NodeCordon(KubernetesFault):
     unavailable = NOBODY
     restores = ("spec.unschedulable", "metadata.annotations")
     undo = {
-        "unschedulable": "the original `spec.unschedulable`; always false, because cordoned nodes are refused",
+        "unschedulable": "the original `spec.unschedulable`; always false, because cordoned nodes are never targeted",
         **UNDO_ANNOTATIONS,
     }
     permissions = (*allow("get,list,patch", "nodes"), *allow("list", "pods"))
@@ -64,7 +64,7 @@ class NodeCordon(KubernetesFault):
     def observe(self, fault: Fault) -> Evidence:
         node = self.port.get(fault.target)
         if node is None:
-            return Evidence(holds=False, detail="the node is gone")
+            return Evidence(holds=False, detail="the node no longer exists")
         cordoned, marked = is_cordoned(node), marks.is_marked(node)
         return marks.marked_evidence("cordoned" if cordoned else "not cordoned", is_changed=cordoned, is_marked=marked)
 
@@ -78,5 +78,7 @@ class NodeCordon(KubernetesFault):
     def _read_uncordoned(self, fault: Fault) -> dict[str, Any]:
         node = read_target(self.port, fault)
         if is_cordoned(node):
-            raise Refused(f"{fault.target} is already cordoned, so the revert would wrongly uncordon it")
+            raise Refused(
+                f"{fault.target} is already cordoned, and reverting the fault would uncordon it unintentionally"
+            )
         return node

@@ -109,7 +109,7 @@ class NodeTaint(KubernetesFault):
     def observe(self, fault: Fault) -> Evidence:
         node, taint = self.port.get(fault.target), (fault.undo or {}).get("taint", {})
         if node is None:
-            return Evidence(holds=False, detail="the node is gone")
+            return Evidence(holds=False, detail="the node no longer exists")
         tainted, marked = _index(node, taint) is not None, marks.is_marked(node)
         effect = marks.marked_evidence("tainted" if tainted else "not tainted", is_changed=tainted, is_marked=marked)
         if not effect.holds or taint.get("effect") != "NoExecute":
@@ -141,7 +141,9 @@ class NodeTaint(KubernetesFault):
         node = read_target(self.port, fault)
         key, effect = taint["key"], taint["effect"]
         if (key, effect) in [(present.get("key"), present.get("effect")) for present in _taints(node)]:
-            raise Refused(f"{fault.target} already has the taint {key}:{effect}, so the revert would wrongly remove it")
+            raise Refused(
+                f"{fault.target} already has the taint {key}:{effect}, which the revert would remove unintentionally"
+            )
         return node
 
     def _observe_pods(self, fault: Fault, taint: Json) -> Evidence:

@@ -95,7 +95,7 @@ class PodFailure(KubernetesFault):
     def observe(self, fault: Fault) -> Evidence:
         undo, pod = fault.undo or {}, self.port.get(fault.target)
         if pod is None:
-            return Evidence(holds=False, detail="the pod is gone")
+            return Evidence(holds=False, detail="the pod no longer exists")
         changed = len(_image_paths(pod, _new_images(undo)))
         present, marked = changed >= len(undo.get("images", {})), marks.is_marked(pod)
         if not (present and marked):

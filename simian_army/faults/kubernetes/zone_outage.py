@@ -61,9 +61,9 @@ class ZoneOutage(KubernetesFault):
     undo = {
         **NodeDrain.undo,
         "zone": "the name of the zone",
-        "struck": "the fault's target, used to verify the signed annotation that marks the fault",
+        "struck": "the fault's target, needed to verify the signature in the fault's annotation",
         "bearers": "the UIDs of all nodes that the fault cordons and annotates",
-        "annotated": "the nodes that already had each autoscaler annotation, as indexes into `bearers`",
+        "annotated": "for each autoscaler annotation, the nodes that had it before the fault (indexes into `bearers`)",
     }
     permissions = NodeDrain.permissions
     cluster_permissions = NodeDrain.cluster_permissions
@@ -97,7 +97,7 @@ class ZoneOutage(KubernetesFault):
         nodes = self._nodes_of_zone(zone)
         self._expect_small_zone(fault, zone, len(nodes), limit)
         if fault.target.id not in nodes or is_cordoned(nodes[fault.target.id]):
-            raise Refused(f"{fault.target} is gone, has left the zone, or is already cordoned")
+            raise Refused(f"{fault.target} was deleted, has left the zone, or is already cordoned")
         for node in nodes.values():
             expect_unmarked(f"node {node['metadata']['name']} in zone {zone}", node)
         ours = sorted(uid for uid, node in nodes.items() if not is_cordoned(node))  # the others stay as they are
@@ -108,7 +108,7 @@ class ZoneOutage(KubernetesFault):
         nodes = self._nodes_of_zone(mark.undo["zone"])
         target = nodes.get(fault.target.id)
         if target is None or is_cordoned(target):
-            raise Refused(f"{fault.target} is gone, has left the zone, or has been cordoned since it was checked")
+            raise Refused(f"{fault.target} was deleted, has left the zone, or has been cordoned since it was checked")
         # the target first: only its response shows whether anything was changed
         self.port.patch(fault.target, cordon_patch(self.port, target, mark))
         others = [nodes[uid] for uid in mark.undo[MARKED_OBJECTS] if uid != fault.target.id and uid in nodes]

@@ -31,7 +31,7 @@ from simian_army.scheduler.fire_times import upcoming
 
 LIST_EVERY, LIST_AT_LEAST_EVERY = 2.0, 60.0
 IDLE_SHARE = 50
-"""The wait between two listings of GameDay objects, as a multiple of the time that a listing takes.
+"""The interval between listings of GameDay resources, as a multiple of how long one listing takes.
 
 Slow listings are therefore repeated less often. The wait is at least ``LIST_EVERY`` and at most ``LIST_AT_LEAST_EVERY``
 seconds.
@@ -44,7 +44,7 @@ The remaining objects wait for the next round, so that they do not delay running
 """
 
 UNREAD = 30.0
-"""A running game day is stopped if its GameDay object cannot be read for this many seconds."""
+"""A running game day is stopped if its GameDay resource cannot be read for this many seconds."""
 
 LAST_WORDS = 5.0
 """Seconds that a stopping agent waits for its game days to end, after reverting their faults."""
@@ -60,7 +60,7 @@ class ObjectLimits(Value):
 
 
 class Controller(Struct):
-    """Reconciles GameDay objects in rounds. ``read_spec`` returns an object's spec or its validation error.
+    """Reconciles GameDay resources in rounds. ``read_spec`` returns an object's spec or its validation error.
 
     - ``_queue``: the objects from the last listing that have not been processed yet.
     - ``_counts``: the number of objects in each namespace.
@@ -223,7 +223,7 @@ class Controller(Struct):
             self._known = {uid: known for uid, known in self._known.items() if uid in turns}
 
     def _is_ours(self, obj: GameDayObject) -> bool:
-        """Return whether this fleet is responsible for a GameDay object.
+        """Return whether this fleet is responsible for a GameDay resource.
 
         The object belongs to the fleet named in its spec, or else to the one named in its status. If neither names a
         fleet, any fleet may claim it.
@@ -231,7 +231,7 @@ class Controller(Struct):
         return (obj.spec.get("fleet") or obj.status.get("fleet") or self.context.fleet) == self.context.fleet
 
     def _look_at(self, obj: GameDayObject, *, may_start: bool = True) -> None:
-        """Reconcile one GameDay object: update its status, and start its game day if that is due.
+        """Reconcile one GameDay resource: update its status, and start its game day if that is due.
 
         Do nothing if a game day is already running for the object's current generation.
         """
@@ -276,7 +276,7 @@ class Controller(Struct):
         return known
 
     def _past(self, last: Start | None, known: Known) -> Status:
-        """Return the status that resulted from the last attempt to start a GameDay object's game day.
+        """Return the status from the last attempt to start this GameDay.
 
         If that attempt was refused, the status gives the reason. If there was no attempt, the status is empty.
         """
@@ -299,7 +299,7 @@ class Controller(Struct):
         return ""
 
     def _write(self, obj: GameDayObject, status: Status, before: Status, *, always: bool = False) -> None:
-        """Write a GameDay object's status if it has changed, or unconditionally if ``always`` is set.
+        """Write a GameDay resource's status if it has changed, or unconditionally if ``always`` is set.
 
         Common fields, such as the observed generation, the fleet and the conditions, are filled in first.
         """

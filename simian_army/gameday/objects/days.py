@@ -1,4 +1,4 @@
-"""Run the game days that GameDay objects define.
+"""Run the game days that GameDay resources define.
 
 Each game day runs in its own thread, and only one can run in a namespace at a time.
 """
@@ -67,7 +67,7 @@ class ObjectDayLeader(Protocol):
 
 
 class RunningDay(Struct):
-    """A game day that is running for a GameDay object.
+    """A game day that is running for a GameDay resource.
 
     ``id`` is empty until the game day starts. Timestamps come from the monotonic clock.
     """
@@ -85,7 +85,7 @@ class RunningDay(Struct):
 
 
 class Days(Struct):
-    """Starts, stops and tracks the game days that this agent runs for GameDay objects.
+    """Starts, stops and tracks the game days that this agent runs for GameDay resources.
 
     ``running`` holds the game days in progress. ``abandoned`` holds the background tasks that clean up game days left
     unfinished by a previous leader. Both are keyed by namespace.

@@ -46,16 +46,16 @@ DENIALS: Mapping[str, str] = {
     "segment": "the monkey's `segment` setting excludes the target",
     "stuck": "an earlier fault could not be reverted",
 }
-"""A generic denial message for each guard whose real reason must not appear in a GameDay object's status.
+"""A generic denial message for each guard whose real reason must not appear in a GameDay resource's status.
 
 The guards whose reasons are safe to show to the namespace's users are listed in ``ABOUT_THE_TARGET``.
 """
 
-SEE_REPORT, SEE_WHO = "see the report for details", "the report shows which user made the request"
+SEE_REPORT, SEE_WHO = "see the report for details", "see the report for who requested this"
 
 STATES: Mapping[str, str] = {
     "bad": "the workload did not recover in time",
-    BROKEN: "the steady state was broken",
+    BROKEN: "the steady state was violated",
     STUCK: "a fault could not be reverted: contact the fleet's administrators",
     INJECTED: "the step expected the fault to be denied, but it was allowed",
     CUT_SHORT: f"a fault ended early, for example after a halt, revert or opt-out; {SEE_REPORT}",
@@ -105,7 +105,7 @@ def state_message(state: str) -> str:
 
 
 def probes_message(conclusions: Collection[Conclusion], names: Collection[str]) -> str:
-    """List the probes in the GameDay object's spec that did not pass; empty if all passed."""
+    """List the probes in the GameDay resource's spec that did not pass; empty if all passed."""
     probes = [probe for conclusion in conclusions for probe in conclusion.probes if probe.probe in names]
     texts = dict.fromkeys(f"Probe {probe.probe}: {probe.result}." for probe in probes if probe.result != "held")
     return " ".join(texts)

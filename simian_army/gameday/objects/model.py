@@ -1,4 +1,4 @@
-"""The spec and status of a GameDay object. The CRD's status schema is generated from these classes."""
+"""The spec and status of a GameDay resource. The CRD's status schema is generated from these classes."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class StepStatus(Struct, frozen=True, omit_defaults=True):
 
 
 class OrderStatus(Struct, frozen=True):
-    """The command in a GameDay object's annotation, and the agent's response to that command."""
+    """The command in a GameDay resource's annotation, and the agent's response to that command."""
 
     given: str
     answer: str
@@ -60,7 +60,7 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""
     dry_run: Annotated[bool, Meta(description="Whether this is a dry run, which changes nothing.")] = False
     result: Annotated[str, Meta(description="The result: passed, failed, inconclusive or not tested.")] = ""
-    day: Annotated[str, Meta(description="The ledger ID of this object's latest game day.")] = ""
+    day: Annotated[str, Meta(description="The ID of this GameDay's most recent run.")] = ""
     step: Annotated[str, Meta(description="The latest step number and the total number of steps.")] = ""
     steps: Annotated[tuple[StepStatus, ...], Meta(description="The state of each step.")] = ()
     start_time: Annotated[str, Meta(description="When the game day started.")] = ""
@@ -68,7 +68,9 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     next_time: Annotated[str, Meta(description="When the next game day is scheduled to start.")] = ""
     report: Annotated[str, Meta(description="The command that prints the report. Run it in the agent's pod.")] = ""
     commands: Annotated[dict[str, str], Meta(description="The available commands.")] = field(default_factory=dict)
-    order: Annotated[OrderStatus | None, Meta(description="The response to the last command.")] = None
+    order: Annotated[
+        OrderStatus | None, Meta(description="The agent's response to the last command, such as pause or skip.")
+    ] = None
     conditions: Annotated[
         tuple[Condition, ...],
         Meta(description="Condition types: Ready, Running, Finished, Passed, Reconciling and Stalled."),

@@ -1,4 +1,4 @@
-"""Commands given through an annotation on a GameDay object, such as ``skip/day-abc.57``.
+"""Commands given through an annotation on a GameDay resource, such as ``skip/day-abc.57``.
 
 Each command includes a token that identifies the state it applies to. A command therefore takes effect only once, even
 if the annotation stays in place or a GitOps tool writes it again. Commands never change the spec, which is managed in
@@ -20,7 +20,7 @@ from simian_army.gameday.progress import ORDERS, PAUSE, STOP, GameDayProgress
 from simian_army.platforms.kubernetes.game_days import ORDER, GameDayObject
 
 START, FROM = "start", "from-"
-"""The commands that start a game day: at the step named in the spec, or at another one, as in ``from-2``."""
+"""The commands that start a game day, either at the step set in the spec or at a given step (as in ``from-2``)."""
 
 NOT_NOW = "Ignored: this command is not valid in the current state. See `status.commands` for valid commands."
 
@@ -32,7 +32,7 @@ class StartOrder(Value):
 
     @classmethod
     def after(cls, obj: GameDayObject, last_start: str) -> StartOrder:
-        """Return the token that the next start command for this GameDay object must include.
+        """Return the token that the next start command for this GameDay resource must include.
 
         ``last_start`` identifies the previous start, so that the token is different each time.
         """
@@ -84,7 +84,7 @@ def follow_order(obj: GameDayObject, day: str, log: GameDayLog, locks: DayLocks)
 
 
 def is_held_back(obj: GameDayObject) -> bool:
-    """Return True if the GameDay object's command annotation is set to just ``stop``.
+    """Return True if the GameDay resource's command annotation is exactly ``stop``.
 
     Unlike other commands, this one needs no token. The game day cannot start until the annotation is removed.
     """

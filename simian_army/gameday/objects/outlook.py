@@ -18,7 +18,7 @@ from simian_army.platforms.kubernetes.game_days import GameDayObject
 from simian_army.scheduler.fire_times import Schedule
 
 APPLIED = "applied"
-"""The trigger that is recorded when a game day starts because its GameDay object was created or updated.
+"""The trigger that is recorded when a game day starts because its GameDay resource was created or updated.
 
 This happens at most once for each generation of the object.
 """
@@ -30,7 +30,7 @@ BY_ORDER = "Use the `start` command in `status.commands` to run the game day"
 
 
 class Known(Struct):
-    """The controller's cached state for one generation of a GameDay object.
+    """The controller's cached state for one generation of a GameDay resource.
 
     - ``spec``: the parsed spec. ``problem``: the reason that the object is invalid, if any.
     - ``next_time``: the next scheduled time. ``missed``: the latest scheduled time skipped since the last start.
@@ -56,7 +56,7 @@ class Known(Struct):
 
 
 class Outlook(Value):
-    """The controller's decision for a GameDay object that is not running.
+    """The controller's decision for a GameDay resource that is not running.
 
     ``status`` is the status to write. ``due`` is the game day to start now, or None.
     """
@@ -66,7 +66,7 @@ class Outlook(Value):
 
 
 def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Status, now: datetime) -> Outlook:
-    """Work out a GameDay object's new status, and whether its game day should start now.
+    """Work out a GameDay resource's new status, and whether its game day should start now.
 
     ``last`` is the latest attempt to start the object's current generation, according to the ledger, and ``past`` is
     the status that resulted from it. The status stored on the object never causes a game day to start. It can prevent

@@ -1,4 +1,4 @@
-"""Track the attempts to start a game day from a GameDay object.
+"""Track the attempts to start a game day from a GameDay resource.
 
 Each attempt has a unique key in the ledger, so it cannot be recorded twice.
 """
@@ -18,7 +18,7 @@ from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.game_days import GameDayObject
 
 PREFIX = "gameday-object/"
-"""The key prefix of the ledger events that are written when a GameDay object starts a game day.
+"""The key prefix of the ledger events that are written when a GameDay resource starts a game day.
 
 Existing ledgers contain these keys, so their format must not change.
 """
@@ -27,7 +27,7 @@ HOUR = timedelta(hours=1)
 
 
 class Start(Value):
-    """One attempt to start a game day for a GameDay object, recorded in ledger row ``seq``.
+    """One attempt to start a game day for a GameDay resource, recorded in ledger row ``seq``.
 
     ``day`` is the ID of the game day that started. If none started, ``refusal`` is the reason shown in the object's
     status.
@@ -55,7 +55,7 @@ def key_of(obj: GameDayObject, occasion: str) -> str:
 class Starts(Struct):
     """An in-memory index of the attempts to start a game day. Call ``read`` to update it from the ledger.
 
-    It holds the latest attempt for each GameDay object, and the recent attempts in each namespace.
+    It holds the latest attempt for each GameDay resource, and the recent attempts in each namespace.
     """
 
     ledger: Ledger
@@ -83,7 +83,7 @@ class Starts(Struct):
         return new
 
     def latest(self, obj: GameDayObject) -> Start | None:
-        """Return the latest attempt to start this object's game day, or None if its current generation has had none."""
+        """Return the latest attempt to start the current generation of this GameDay, or None if there was none."""
         start = self._by_object.get(obj.uid)
         return start if start and start.generation == obj.generation else None
 
@@ -98,8 +98,8 @@ class Starts(Struct):
     def refuse(self, obj: GameDayObject, key: str, refusal: str, details: str = "") -> None:
         """Record that a game day was not allowed to start, unless an event with this ``key`` already exists.
 
-        ``refusal`` is shown in the GameDay object's status. ``details`` appears only in the ledger, so the namespace's
-        users cannot read it.
+        ``refusal`` is shown in the GameDay resource's status. ``details`` appears only in the ledger, so the
+        namespace's users cannot read it.
 
         Raises:
             LedgerError: the ledger cannot be written.

@@ -1,4 +1,4 @@
-"""Build a GameDay object's status from the ledger."""
+"""Build a GameDay resource's status from the ledger."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ These may appear in the object's status, which tenants can read. A reason that a
 
 
 def status_in(obj: GameDayObject) -> Status:
-    """Parse a GameDay object's status, discarding any results that belong to an earlier generation.
+    """Parse a GameDay resource's status, discarding any results that belong to an earlier generation.
 
     The status is untrusted input: callers may use it to prevent a game day from starting, but never to start one.
     """
@@ -93,7 +93,7 @@ def day_status(day: GameDayProgress, ledger: Ledger, probes: Collection[str]) ->
 
 
 def unfinished_step(status: Status) -> int:
-    """Return the number of the step from which a game day could continue: the first that was not done or skipped.
+    """Return the number of the step at which a game day could resume: the first that is neither done nor skipped.
 
     Return 0 if there is no such step. Also return 0 for step 1, because that is the same as starting over.
     """

@@ -1,1 +1,1 @@
-"""Add up regressions across releases, so that many small ones cause a comparison to fail, as one large one would."""
+"""Add up regressions across releases, so that many small regressions fail a comparison just as one large one would."""

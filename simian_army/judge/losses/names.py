@@ -117,7 +117,7 @@ def _in_full(name: str, known: Sequence[str]) -> str:
 
 
 def _roles(groups: tuple[str, str]) -> tuple[bool, bool]:
-    """Return, for each of the two names, whether it is a role such as ``canary`` rather than a specific release.
+    """Return two booleans that show whether each name is a role, such as ``canary``, rather than a specific release.
 
     A plain name such as ``web`` also counts as a role if it is compared with ``web-primary``.
     """

@@ -233,7 +233,7 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     """Return a metric's cumulative change since the baseline. ``result`` is from the current comparison."""
     entries = _known(metric, chain)
     if not entries:
-        reason = f"cumulative change unknown: this metric has no result for {release_text(chain.entries[-1].new)}"
+        reason = f"the total change is unknown, because there is no result for {release_text(chain.entries[-1].new)}"
         return _Total(Loss(metric.name, "missing", reason))
     sums, allowed = _sums(metric, entries), margin(metric)
     found, since = sums[-1], entries[0].old
@@ -269,7 +269,7 @@ def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_To
     if BEST_FIRST.index(found.verdict) < BEST_FIRST.index(own.verdict):
         return replace(own, reason=f"{own.reason}; {added[0].name}: {added[0].reason}")
     is_named = any(result.reason in found.reason for result in added)
-    reason = found.reason if is_named else f"{found.reason}; {len(added)} of the metrics regressed across releases"
+    reason = found.reason if is_named else f"{found.reason}; {len(added)} of the metrics regressed cumulatively"
     return replace(own, verdict=found.verdict, reason=reason, score=min(own.score, found.score))
 
 

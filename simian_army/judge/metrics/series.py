@@ -1,4 +1,4 @@
-"""Resample time series, and match each series from the affected pods or instances with one from the unaffected ones.
+"""Resample time series, and pair each series of the affected group with its counterpart in the control group.
 
 A query such as ``max by (path) (latency)`` returns one series per path. Each counts as a separate metric.
 """

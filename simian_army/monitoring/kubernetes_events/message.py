@@ -20,7 +20,7 @@ MOST_TARGETS = 10
 """A run with more targets than this writes one start and one end Event per workload, instead of Events per target."""
 
 MEMBERS = frozenset({"pod", "node"})
-"""Target kinds that are not workloads themselves. A run may have thousands of them."""
+"""The target kinds that are not workloads. A single run may have thousands of such targets."""
 
 LONGEST_MESSAGE = 1024
 """The maximum message size in bytes that the API server accepts."""

@@ -115,7 +115,9 @@ def _headline(event: AuditEvent) -> str:
             return f"{data.scope or 'the fleet'} was {event.phase} by {_author(event)}"
         case Phase.JUDGED if is_bad_outcome(event):
             what = f"{fault} on {target}; faults are paused in {data.group or target}"
-            return f"{outcome_word(event)}: {f'a rollout of {target} broke the steady state' if _case(event) else what}"
+            return (
+                f"{outcome_word(event)}: {f'a rollout of {target} violated the steady state' if _case(event) else what}"
+            )
         case Phase.ANALYSED:
             return f"run {event.run} was analysed by {_author(event)}"
         case Phase.FOUND | Phase.CHANGED:

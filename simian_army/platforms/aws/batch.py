@@ -27,12 +27,12 @@ T = TypeVar("T")
 def read_instances(lists: AwsLists, region_client: RegionClient, names: Sequence[str], expected: str) -> list[Obj]:
     """Describe the named instances, omitting any that no longer exist or cannot be parsed.
 
-    ``expected`` is the state that the instances should be in, such as ``running``, or empty. For instances in that
+    ``expected``, if set, is the state that the instances should be in, such as ``running``. For instances in that
     state, only the ID, the state and any tags that mark an active fault are returned. This keeps responses small,
     because a full description is about 4 KB.
 
     Raises:
-        Forbidden, PlatformError: the list is incomplete.
+        Forbidden, PlatformError: the complete list could not be fetched.
     """
     try:
         if expected:

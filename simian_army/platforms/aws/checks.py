@@ -143,7 +143,7 @@ class Checks(Value):
 
 
 def reads_for(selectors: Sequence[Selector]) -> Mapping[str, Mapping[str, Any]]:
-    """Return the IAM read actions needed to search for these selectors' targets, and for leftover faults.
+    """Return the IAM read actions that are needed to find these selectors' targets and any leftover faults.
 
     Each action is mapped to the parameters of a cheap request that tests it.
     """

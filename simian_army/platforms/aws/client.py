@@ -65,7 +65,7 @@ class RegionClient(Value):
         """Read all pages of a list operation, and return the items under ``key``.
 
         Raises:
-            Forbidden, PlatformError: the list is incomplete.
+            Forbidden, PlatformError: the complete list could not be fetched.
         """
         client, call = self._prepare(service, operation, params, act=False)
         size = None if _NAMING_PARAMS & params.keys() else self._page_size(service)

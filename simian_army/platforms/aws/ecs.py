@@ -111,7 +111,8 @@ def describe(region_client: RegionClient, kind: str, names: Iterable[str], **par
     """Describe the ECS objects with these names or ARNs, including their tags. Missing objects are omitted.
 
     Raises:
-        PlatformError: the list is incomplete. ECS reports such errors under ``failures``, with HTTP status 200.
+        PlatformError: the complete list could not be fetched. ECS reports such errors under ``failures``, with HTTP
+            status 200.
     """
     wanted, size, operation = sorted(set(names)), _BATCHES[kind], f"Describe{kind[0].upper()}{kind[1:]}"
     found: list[Obj] = []

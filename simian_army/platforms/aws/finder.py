@@ -50,7 +50,7 @@ class Finder(Value):
         match too, and ``Target.facts`` is filled in completely.
 
         Raises:
-            PlatformError: the selector's kind, field or query is not supported, or a list is incomplete.
+            PlatformError: the selector's kind, field or query is not supported, or a listing failed.
         """
         if selector.kind not in KINDS:
             raise PlatformError(f"aws: unknown target kind {selector.kind!r}; valid kinds: {', '.join(KINDS)}")

@@ -61,7 +61,7 @@ class AwsLists(Struct):
         """Return the instances that match the filters. Malformed ones are skipped, counted and logged.
 
         Raises:
-            Forbidden, PlatformError: the list is incomplete.
+            Forbidden, PlatformError: the complete list could not be fetched.
         """
         found = region_client.each("ec2", "DescribeInstances", "Reservations", Filters=list(filters))
         return self._readable(
@@ -72,7 +72,7 @@ class AwsLists(Struct):
         """Return the matching Auto Scaling groups. Malformed ones are skipped, counted and logged.
 
         Raises:
-            Forbidden, PlatformError: the list is incomplete.
+            Forbidden, PlatformError: the complete list could not be fetched.
         """
         found = region_client.each("autoscaling", "DescribeAutoScalingGroups", "AutoScalingGroups", **params)
         return self._readable(region_client, facts.group, found)

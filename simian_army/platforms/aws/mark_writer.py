@@ -47,7 +47,7 @@ class WrittenMarks(Value):
         self._macs.discard(mark.mac)
 
     def tags_to_remove(self, present: Mapping[str, str], mark: Mark) -> dict[str, str]:
-        """Return the tags to delete so that a resource is no longer marked as having this fault.
+        """Return the tags to delete in order to remove this fault's record from a resource.
 
         ``present`` holds the tags that AWS currently reports. New tags take a while to appear there, so the result also
         includes any that this process has written for the fault but that are not visible yet.
@@ -98,7 +98,7 @@ class Tagger(Value):
         except (Refused, Forbidden) as error:
             # A refusal would not be followed by a revert, so the mark would be left behind.
             raise Unknown(
-                f"{self.target}: the fault's mark was written, but could not be verified or removed: {error}"
+                f"{self.target}: the fault's tags were written, but could not be verified or removed: {error}"
             ) from error
         if conflict is not None:
             raise Refused(

@@ -32,7 +32,7 @@ def to_tags(mark: Mark) -> dict[str, str]:
     pieces = [text[start : start + _MAX_VALUE] for start in range(0, len(text), _MAX_VALUE)]
     keys = [f"{marks.ANNOTATION}.{mark.fleet}.{number}" for number in range(1, len(pieces) + 1)]
     if len(pieces) > MAX_TAGS or len(keys[-1]) > _MAX_KEY:
-        raise Refused(f"{mark.kind}: the fault's mark ({len(text)} characters) does not fit in {MAX_TAGS} tags")
+        raise Refused(f"{mark.kind}: the revert data ({len(text)} characters) does not fit in {MAX_TAGS} tags")
     return {**dict(zip(keys, pieces, strict=True)), marks.LABEL: "true"}
 
 
@@ -81,7 +81,7 @@ def read_mark(tags: Mapping[str, str], fleet: str) -> Mark | None:
 
 
 def tags_to_remove(tags: Mapping[str, str], mark: Mark) -> dict[str, str]:
-    """Return the tags to delete so that a resource is no longer marked as having this fault.
+    """Return the tags to delete in order to remove this fault's record from a resource.
 
     If this fleet's tags record a different run, the result is empty. If they cannot be decoded, they are included. All
     fleets share the ``simian-army/held`` tag, so it is left in place if another fleet has also marked the resource.

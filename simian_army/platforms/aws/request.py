@@ -244,7 +244,7 @@ def pages(client: Any, call: Call, key: str, size: int | None) -> Iterator[list[
     """Yield the list under ``key`` from each page. Without a ``size``, the service's default page size applies.
 
     Raises:
-        PlatformError: the list is incomplete.
+        PlatformError: the complete list could not be fetched.
     """
     try:
         paginator = client.get_paginator(xform_name(call.operation))

@@ -46,7 +46,7 @@ def parse(query: str) -> tuple[TagRequirement, ...]:
     try:
         check_length(query)
     except ValueError as error:
-        raise PlatformError(f"aws: the tag query {error}") from error
+        raise PlatformError(f"aws: invalid tag query: {error}") from error
     needs: list[TagRequirement] = []
     position, more = 0, bool(query.strip())
     while more:

@@ -85,7 +85,7 @@ def active_shifts(region: AwsRegion) -> list[Shift]:
     """Return all active zonal shifts in an account and region.
 
     Raises:
-        Forbidden, PlatformError: the list is incomplete.
+        Forbidden, PlatformError: the complete list could not be fetched.
     """
     return [Shift.of(raw) for raw in region.each(ARC, "ListZonalShifts", "items", status="ACTIVE")]
 
@@ -96,7 +96,7 @@ def marked_by_shifts(region_client: RegionClient) -> Iterator[tuple[Target, Mark
     The mark is the fault's signed record in the shift's comment, or None if the signature is invalid.
 
     Raises:
-        Forbidden, PlatformError: the list is incomplete.
+        Forbidden, PlatformError: the complete list could not be fetched.
     """
     settings = region_client.login.settings
     for shift in active_shifts(region_client):

@@ -51,7 +51,7 @@ QUANTITIES = frozenset(
         *("maxLimitRequestRatio", "min", "overhead", "requests", "sizeLimit", "tolerance", "V2MetricTarget.value"),
     )
 )
-"""Quantity fields such as ``500m``. The schema types them as strings, but they also accept numbers."""
+"""Fields that hold a quantity, such as ``500m``. The schema declares them as strings, but they also accept numbers."""
 
 NUMBER_OR_NAME = frozenset({"maxSurge", "maxUnavailable", "minAvailable", "port", "targetPort"})
 """IntOrString fields, which accept an integer or a string such as ``http`` or ``25%``. They have no schema type."""

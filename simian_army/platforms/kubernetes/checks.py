@@ -71,7 +71,7 @@ class Checks(Value):
                     yield Evidence(holds=False, detail=f"namespace {name} does not exist: {fix}")
 
     def _is_missing(self, namespace: str) -> bool:
-        """Return whether the namespace is known not to exist. Other errors are left to the permission checks."""
+        """Return True if the namespace definitely does not exist. Read errors are reported by the permission checks."""
         try:
             self.client.read(Call("get", NAMESPACE, name=namespace, partial=True))
         except Gone:

@@ -34,7 +34,7 @@ ON_NODE = "spec.nodeName"
 RUNNING = ("status.phase", "Running")
 
 MANY = 100
-"""The request count at which it is no longer worth listing pods node by node.
+"""Pods are listed node by node only if that takes fewer than this many requests.
 
 To find the pods on certain nodes, we normally list pod metadata for each node. If that would take this many requests or
 more, we list full Pod objects instead, and filter them by node locally.

@@ -1,4 +1,4 @@
-"""Read GameDay objects, and write their status."""
+"""Read GameDay resources, and write their status."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class GameDayObjects(Value):
     namespaces: tuple[str, ...]
 
     def list(self, most: int) -> Listing:
-        """List the GameDay objects, normally returning no more than ``most`` per namespace.
+        """List the GameDay resources, normally returning no more than ``most`` per namespace.
 
         New or edited GameDays, whose status is missing or out of date, may exceed that limit, up to a total of
         ``2 * most`` per namespace.

@@ -188,7 +188,7 @@ WEBHOOKS = {
     API_SERVICE: "API service",
     CRD: "conversion of",
 }
-"""Maps each kind that makes the API server call a Service to its description in messages.
+"""The kinds of object that make the API server call a Service, mapped to their descriptions for messages.
 
 The description is followed by the object's name, as in "validating webhook NAME".
 """

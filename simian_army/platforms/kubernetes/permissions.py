@@ -46,7 +46,7 @@ PROXY_PODS: Permission = ("create", "apps", "deployments", "")
 """The permission that a fault needs to run proxy pods."""
 
 TELL: Permission = ("create", "", "events", "")
-"""The permission to announce the start and end of a fault with Events. Without it, faults run unannounced."""
+"""The permission to create Events when a fault starts and ends. Faults still run without it."""
 
 _LIST_PODS: Permission = ("list", "", "pods", "")
 
@@ -65,7 +65,7 @@ class PermissionNeeds(Value):
     - ``revisions``: whether earlier revisions of workloads are read.
     - ``reports``: whether findings are written as PolicyReport objects.
     - ``policies``: whether guards read the policy reports of other tools.
-    - ``game_days``: whether GameDay objects are read.
+    - ``game_days``: whether GameDay resources are read.
     - ``exec``: whether faults may run commands in containers.
     - ``callers``: whether the callers of affected Services are watched; ``search_configmaps``: whether ConfigMaps are
       also searched to find callers. Faults still run if these permissions are missing.

@@ -71,7 +71,7 @@ LONGEST_LOG_LINE = 10_000
 """The maximum number of bytes read from one log line."""
 
 MARGIN = 2.0
-"""The margin in seconds by which the leader lease must outlast a request's timeout, so that only the leader writes."""
+"""The leader lease must outlast a request's timeout by this many seconds, so that only the leader writes."""
 
 
 @with_older_names("KubernetesNearPort")

@@ -180,7 +180,7 @@ class MetadataDecoder:
 
 
 def _single_fields(data: bytes, at: int, end: int) -> tuple[dict[int, bytes], int]:
-    """Decode the non-repeated fields at the start of an ``ObjectMeta`` message, such as the name and UID.
+    """Decode the leading fields of an ``ObjectMeta`` protobuf message that occur only once, such as the name and UID.
 
     Return their raw values by protobuf tag, and the offset at which decoding stopped. This relies on the server writing
     fields in field-number order, which puts these fields before the labels.

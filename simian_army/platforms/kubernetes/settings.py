@@ -85,7 +85,7 @@ class ClusterSettings(Value):
     - ``revisions``: whether earlier revisions of workloads are read.
     - ``reports``: whether findings are written as PolicyReport objects.
     - ``policies``: whether guards read the policy reports of other tools.
-    - ``game_days``: whether GameDay objects are read.
+    - ``game_days``: whether GameDay resources are read.
     - ``own``: the names of Simian Army's own objects.
     - ``owners``: the API group and resource name of each custom resource that owns workloads.
     - ``own_defaults``: the metadata added to every object that we create.

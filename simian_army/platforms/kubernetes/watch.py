@@ -35,7 +35,7 @@ a shorter timeout, that event would not arrive.
 """
 
 LEAST_LEAD = timedelta(seconds=WATCH_SECONDS + 0.5)
-"""How long before a run its cached object lists must start being refreshed, for the watches to finish in time.
+"""The minimum lead time for refreshing cached object lists before a run, so that the watches finish in time.
 
 If the run is due sooner than this, its targets are fetched with ordinary list requests instead.
 """

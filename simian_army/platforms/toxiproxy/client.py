@@ -147,7 +147,7 @@ _CONSUMER = "APIConsumer"
 
 
 class QuotedName(str):
-    """A name that is percent-encoded when the toxiproxy library puts it in a URL path, and plain everywhere else."""
+    """A string that is percent-encoded when the toxiproxy library inserts it into a URL path, but not otherwise."""
 
     __slots__ = ()
 

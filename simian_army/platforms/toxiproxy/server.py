@@ -244,7 +244,9 @@ def _problem(name: str, proxy: object) -> str:
     missing = [field for field, kind in _FIELDS.items() if not isinstance(proxy.get(field), kind)]
     if missing:
         return f"missing {', '.join(missing)}"
-    if proxy["name"] != name or not is_addressable(name):
+    if proxy["name"] != name:
+        return "the server returned a proxy with a different name"
+    if not is_addressable(name):
         return "the proxy name cannot be used in a URL"
     toxics = proxy["toxics"]
     if not all(

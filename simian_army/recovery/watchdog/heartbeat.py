@@ -1,4 +1,4 @@
-"""Write and read the heartbeats with which the agent and the watchdog each check that the other is running.
+"""Write and read the heartbeats that the agent and the watchdog use to monitor each other.
 
 Heartbeats are stored in the same place as the watchdog's fault records.
 """

@@ -212,7 +212,7 @@ class WatchdogService:
             self.records.mark_reverted(name, proof.detail)
         except RecordsError:
             log.exception(
-                "reverted the fault, but could not update its watchdog record; the revert will be safely repeated"
+                "reverted the fault, but could not update its watchdog record; the revert will run again (harmless)"
             )
             return False
         self._watched.pop(name, None)

@@ -104,7 +104,7 @@ def _revert(harness: FaultHarness, held: _Held, event: str, *, unmarked: bool = 
     """Revert the fault, and check that the revert undoes the fault's changes but preserves those of other writers.
 
     ``event`` describes what happened before the revert, for error messages. If ``unmarked`` is true, also check that
-    the mark is gone.
+    the mark was removed.
     """
     changed = harness.world.look()
     result = harness.revert(held.fault, held.mark)

@@ -84,7 +84,8 @@ def _lose_answer_while_preparing(harness: FaultHarness, watcher: CallWatcher) ->
     kind = harness.kind(watcher)
     _result_or_error(lambda: kind.prepare(fault), "preparing", watcher)
     expect(
-        harness.world.writes() == writes, f"while preparing, {_failed_call(watcher)}: prepare() wrote to the platform"
+        harness.world.writes() == writes,
+        f"prepare() must be read-only, but wrote to the platform after {_failed_call(watcher)}",
     )
 
 

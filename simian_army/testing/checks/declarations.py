@@ -126,7 +126,7 @@ def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark
 
 
 def _revert(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
-    """Revert the fault, and return how many entries the request log, ``world.asked()``, had before the revert.
+    """Revert the fault. Return the length of the request log (``world.asked()``) from just before the revert.
 
     The caller uses this number to pick out the revert's own requests. The ``_revert_*`` variants below return it too.
     """

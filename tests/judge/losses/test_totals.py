@@ -113,7 +113,7 @@ def test_a_release_that_fails_by_itself_keeps_its_reason_whatever_was_gained_bef
     pipeline = Pipeline()
     pipeline.judge("v1", "v0", latency=0.3)
     judgement = pipeline.judge("v2", "v1", latency=2).judgement
-    assert (judgement.verdict, "on affected members" in judgement.reason) == ("fail", True)
+    assert (judgement.verdict, "in the affected group" in judgement.reason) == ("fail", True)
 
 
 def test_the_largest_ratios_stay_numbers() -> None:
@@ -229,7 +229,7 @@ def test_a_reason_that_names_another_metric_says_that_losses_count_too() -> None
     pipeline.release(3, **fine, slowly=1.05, at_once=1)
     reason = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2).judgement.reason
     assert "but at_once regressed" in reason
-    assert reason.endswith("slowly also regressed; 1 of the metrics regressed across releases")
+    assert reason.endswith("slowly also regressed; 1 of the metrics regressed cumulatively")
 
 
 def test_an_unknown_release_cannot_be_named_good_and_nothing_is_kept() -> None:

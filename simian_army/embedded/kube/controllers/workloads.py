@@ -100,7 +100,7 @@ def replicaset(cluster: Cluster, key: Key, startup: float) -> float:
 
 
 def statefulset(cluster: Cluster, key: Key, startup: float) -> float:
-    """Reconcile a StatefulSet: create its numbered pods in order, each once the previous one is ready.
+    """Reconcile a StatefulSet: create its pods in order, waiting for each to be ready before creating the next.
 
     Numbering starts at ``spec.ordinals.start``. A changed template applies only to new pods.
     """

@@ -117,7 +117,7 @@ def last(events: Sequence[Event], *phrases: str) -> Event | None:
 
 
 def beginning(events: Sequence[Event], now: datetime) -> str:
-    """Return the cut-off time after which AWS events belong to a failover that starts now, in ISO 8601 format.
+    """Return the earliest timestamp (ISO 8601) that an AWS event can have if it belongs to a failover starting now.
 
     The cut-off is slightly before ``now`` to allow for clock skew, but never before the latest of the past ``events``.
     """

@@ -49,11 +49,16 @@ class DbFailover(MomentaryFault):
             "ID of the cache shard to fail over, as a quoted string; by default, a shard is chosen at random each day",
             example="0001",
         ),
-        "accept": Param(list[str], "risks to accept; any other risk blocks the failover", default=[], choices=RISKS),
+        "accept": Param(
+            list[str],
+            "risks to accept; the failover is denied if it involves a risk that is not listed",
+            default=[],
+            choices=RISKS,
+        ),
     }
     undo: ClassVar[Mapping[str, str]] = {
         "writer": "the previous writer's name, or the zone of a Multi-AZ instance; empty for a cache in cluster mode",
-        "shard": "the cache shard that fails over",
+        "shard": "the ID of the cache shard to fail over",
         "since": "the start time; AWS events after this time are attributed to this failover",
         "accepted": "descriptions of the accepted risks",
     }

@@ -69,7 +69,7 @@ class Fis(Value):
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
-        "checked": "the concatenated short hashes of the resources that FIS may select",
+        "checked": "the resources that FIS may select, stored as concatenated short hashes",
         "databases": "the original writer of each database that FIS may select; omitted if there are no databases",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
@@ -196,7 +196,9 @@ class Fis(Value):
         obj = self.port.get(fault.target)
         mark = _mark_among(obj["Tags"], fault) if obj else None
         if mark is None:
-            detail = "the template does not have the fault's tags" if obj else "the template was deleted"
+            detail = (
+                "the tags that record this fault are missing from the template" if obj else "the template was deleted"
+            )
             return Evidence(holds=False, detail=detail, code=Code.LOST_MARK if obj else Code.OTHER)
         experiment, start = self._find(fault, mark), self._start(fault, mark)
         if experiment is None:
@@ -296,7 +298,9 @@ class Fis(Value):
             return Evidence(holds=False, detail=f"{experiment}; waiting for it to end", under_way=True)
         self.port.unmark(fault.target, mark)
         if (obj := self.port.get(fault.target)) and self.port.has_mark(obj, mark):
-            return Evidence(holds=False, detail="the template still has the fault's tags", under_way=True)
+            return Evidence(
+                holds=False, detail="the tags that record this fault are still on the template", under_way=True
+            )
         self._starts.pop(_token(fault, mark), None)
         if experiment is None:
             return Evidence(holds=True, detail="FIS has no experiment for this run")

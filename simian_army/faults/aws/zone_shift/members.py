@@ -68,7 +68,7 @@ def _instances(target: Target, group: Json) -> Members:
         raise Refused(f"{target}: each instance in the group is {refusal}")
     weights, wanted = facts.weights(group), group.get("DesiredCapacity") or 0
     if (serving := sum(weights.values())) < wanted:
-        raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait for the rest")
+        raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait until all of them are")
     zones = [each.get("AvailabilityZone") for each in group.get("Instances") or () if each.get("InstanceId") in weights]
     return Members("instances in service", Counter(zones))
 

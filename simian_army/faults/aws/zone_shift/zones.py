@@ -74,7 +74,7 @@ class ZoneChoice(Value):
         return zone
 
     def next_in_turn(self, last_left: Mapping[str, float]) -> Zone:
-        """Return the least recently shifted zone whose loss the target can tolerate.
+        """Choose the zone that was shifted least recently, from among those that the target can afford to lose.
 
         ``last_left`` maps each zone ID to the time of the last shift away from that zone.
 

@@ -1,4 +1,4 @@
-"""Base classes for Kubernetes faults, so that each fault declares only what is specific to it.
+"""Base classes that provide the defaults and common behaviour of Kubernetes faults.
 
 A new fault subclasses one of these:
 

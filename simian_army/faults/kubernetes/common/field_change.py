@@ -62,7 +62,7 @@ class FieldChange(Value):
         return UndoPatch(set_value(obj, self.path, merged), summary, names_us(self.after))
 
     def without_our_part(self, value: Any) -> Any:
-        """Return ``value`` without the fault's change, for a field that another writer has edited during the fault.
+        """Remove the fault's change from ``value``, keeping the edits that another writer made during the fault.
 
         Return None if the two changes cannot be separated.
 

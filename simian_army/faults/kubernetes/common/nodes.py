@@ -129,7 +129,7 @@ UNDO_ANNOTATIONS = {"annotations": "the annotations that the fault adds so that 
 
 
 def annotations_to_add(node: Json) -> list[str]:
-    """Return the annotations that still have to be added to the node to stop autoscalers from removing it."""
+    """Return the annotations that the node still needs in order to be protected from autoscaler scale-down."""
     return [name for name in _KEEP_NODE if name not in _annotations(node)]
 
 

@@ -45,7 +45,7 @@ It must work even if the object has lost the label and annotation that mark the 
 
 
 def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo) -> Evidence:
-    """Remove ``mark`` from the target and undo the fault in the same write, then read the target to verify it.
+    """Undo the fault and remove its ``mark`` in a single write, then read the target back to verify the result.
 
     The target counts as marked if it still has either the mark's label or its annotation. If both are gone, only
     changes that are certainly ours are undone: see ``unmarked_evidence``.

@@ -48,7 +48,7 @@ def revert_lines(before: str, after: str, current: str) -> str | None:
 
 
 def has_original_lines(before: str, after: str, current: str) -> bool:
-    """Return whether ``current`` has every line that the change from ``before`` to ``after`` replaced or deleted."""
+    """Return True if ``current`` contains all the original lines that the change (``before`` to ``after``) removed."""
     removed = _count(before) - _count(after)
     missing = _count(before) - _count(current)
     return current == before or (shares_lines(before, current) and not removed.keys() & missing.keys())

@@ -51,11 +51,11 @@ class ProxyFault(KubernetesFault):
     unavailable = NOBODY
     degrades = True
     revert_takes = REVERT_SECONDS
-    without_agent = "the delay stops within a minute, but traffic goes through the proxy pods until the revert"
+    without_agent = "the delay stops within a minute, but traffic is still proxied until the fault is reverted"
     undo = {
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
-        "struck": "the fault's target, used to verify the signed annotation that marks the fault",
+        "struck": "the fault's target, needed to verify the signature in the fault's annotation",
         "bearers": "the helper Service that the fault creates and annotates, as kind/namespace/name",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))

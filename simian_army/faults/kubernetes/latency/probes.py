@@ -50,7 +50,7 @@ _PORTS: Mapping[int, str] = {
 }
 
 _BLOCK_CLIENTS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}
-"""The ports that are probed only if the ``probe`` parameter is set, each with the type of server that uses it.
+"""Ports that are not probed unless the ``probe`` parameter is set, mapped to the type of server on each.
 
 These servers block an IP address that repeatedly connects without logging in. That could lock out other pods that share
 the probe's source address.

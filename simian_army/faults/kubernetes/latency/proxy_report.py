@@ -168,10 +168,10 @@ _HIDDEN: Mapping[str, str] = {
     "slow_close": "the probe does not wait for the connection to close",
     "limit_data": "the probe transfers too little data to show the effect",
 }
-"""The toxic types whose effect does not show in successful probe requests, each with an explanation for the user."""
+"""The toxic types that cannot be detected from successful probe requests, mapped to an explanation for the user."""
 
 _SURE = 15
-"""The sample size needed to conclude that a toxic (a toxiproxy effect) with a toxicity below 1 is not working.
+"""How many samples are needed to conclude that a toxic is not working, if it affects only some connections.
 
 This counts only the probe requests that the toxic should affect, so a toxic that applies to half of all connections
 needs 30 requests. At this size, the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in 1,000

@@ -64,7 +64,7 @@ class NetworkPartition(KubernetesFault):
     }
     undo = {
         "label": f"the value of the label {LABEL} that the fault puts on the pod",
-        "struck": "the fault's target, used to verify the signed annotation that marks the fault",
+        "struck": "the fault's target, needed to verify the signature in the fault's annotation",
         "bearers": "the NetworkPolicy that the fault creates and annotates, as kind/namespace/name",
     }
     permissions = (
@@ -106,9 +106,9 @@ class NetworkPartition(KubernetesFault):
     def observe(self, fault: Fault) -> Evidence:
         pod, policy = self.port.get(fault.target), CreatedObject(self.port, POLICY, fault)
         if pod is None or _label(pod) != policy.name:
-            return Evidence(holds=False, detail="the pod is gone or does not have the fault's label")
+            return Evidence(holds=False, detail="the pod no longer exists, or does not have the fault's label")
         if policy.read() is None:
-            return Evidence(holds=False, detail="the fault's NetworkPolicy is gone")
+            return Evidence(holds=False, detail="the fault's NetworkPolicy no longer exists")
         enforced = observe_enforcement(self.port, fault.params.get("enforcer") or "")
         return replace(enforced, detail=f"the policy selects the pod; {enforced.detail}")
 

@@ -82,7 +82,7 @@ def delete_backup(secrets: SecretsPort, target: Target, mark: Mark) -> None:
 
 
 class LeftoverBackups(Value):
-    """Finds the backup Secrets that ``secret-fault`` has left behind once all of a fleet's faults have ended.
+    """Finds leftover ``secret-fault`` backup Secrets after all of a fleet's faults have ended.
 
     ``finder`` lists only metadata, and never reads a Secret's values. It returns each backup's ``SOURCE_ANNOTATION``
     annotation as if it were a label.
