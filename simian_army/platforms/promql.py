@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.probe_server import Pairs, ProbeResponse, ProbeServer
 
 NAMES = ("namespace", "name", "group", "node")
-"""The placeholders, without their ``$``."""
+"""The names of the placeholders that a query may use, such as ``namespace`` for ``$namespace``."""
 
 NEWEST = ("latency_offset", "1ms")
 """The query parameter that makes VictoriaMetrics return current values. By default, it ignores the last 30 s."""
@@ -40,9 +40,9 @@ This covers simple character classes (``[a-z]``), repeat counts (``x{5}``), simp
 """
 
 _UNSAFE_PATTERN = r"[\[\]{}\\]|\(\?|^[*+?]"
-"""Detects regex syntax that could change the meaning of a placeholder's value, such as a flag or a quantifier.
+"""Matches regex syntax that could change the meaning of a placeholder's value, such as a flag or a quantifier.
 
-Replace the harmless syntax that ``_SELF_CONTAINED`` matches before applying this pattern.
+It also matches harmless syntax such as ``[a-z]``, so mask everything that matches ``_SELF_CONTAINED`` first.
 """
 
 _PATTERN_CHARACTER = r"[\\.+*?()|\[\]{}^$]"

@@ -42,10 +42,10 @@ class LedgerWarning(Value):
 
 
 class WarningWriter(Struct):
-    """Writes each warning once.
+    """Writes recovery warnings to the ledger, without duplicates.
 
-    Warnings about a target are skipped until ``settle`` has elapsed since the target's latest event, because the
-    platform may still report stale data.
+    A platform may report stale data just after a change, so warnings about a recently changed target are skipped.
+    ``settle`` is the length of that grace period, measured from the target's latest ledger event.
     """
 
     ledger: Ledger
@@ -80,10 +80,10 @@ class WarningWriter(Struct):
         self._unreadable.pop(subject, None)
 
     def targets_listed(self) -> None:
-        """Notify the writer that a scan has just listed the targets.
+        """Clear the cached set of recently changed targets. Call this after a recovery scan has listed the targets.
 
-        Warnings about recently changed targets are suppressed. This clears the cached set of those targets, so that
-        changes made during the listing are taken into account.
+        No warnings are written about targets in that set, because their data may be stale. The set is rebuilt from the
+        ledger on next use, so it then includes any target that changed during the listing.
         """
         self._recently_changed = None
 

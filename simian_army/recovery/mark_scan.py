@@ -83,7 +83,7 @@ class MarkScan(Value):
         return marked_targets
 
     def _revert_if_orphan(self, target: Target, mark: Mark, start: ScanStart) -> bool:
-        """Revert a marked fault, unless the ledger shows that it has ended or that a process is handling it."""
+        """Revert the fault that left this mark, unless the ledger shows that it has ended or is being handled."""
         history = self.orphans.history((mark.run, target.id), start.last_seq)
         if history.changing or history.status in (FaultStatus.OPEN, FaultStatus.CLOSED):
             return False
@@ -108,7 +108,10 @@ class MarkScan(Value):
         self.orphans.warnings.write(_copied(target, text, origin) if origin else _forged(target, text))
 
     def _original_target(self, target: Target, text: str, marked_targets: Sequence[MarkedTarget]) -> str:
-        """Return the name of the target that this mark was copied from; empty if it cannot be determined."""
+        """Given a fault mark that is not valid for ``target``, find the target that it may have been copied from.
+
+        Return that target's name, or an empty string if none is found.
+        """
         mark = marks.from_text(text)
         if mark is None:
             return ""

@@ -1,8 +1,8 @@
 """Revert orphans: leftover faults that the ledger does not list as active.
 
 An orphan is found through its watchdog record, or through the mark (such as an annotation or tag) on its target. It is
-normally reverted immediately, even if its run has ended, because an injection can take effect after the ledger has
-recorded it as failed.
+normally reverted immediately. This applies even if the ledger shows that the injection failed, because a delayed
+request can still take effect afterwards.
 
 The exception is a fault that, according to the ledger, reached its target and was already reverted. Its mark must then
 be a copy of an old one, so the mark is reported once and otherwise ignored. Without this rule, a tenant could replay a
@@ -37,7 +37,7 @@ The value is stored in the ``by`` field of the ADOPTED event, which is written w
 
 
 class OrphanedFault(Value):
-    """A fault that the ledger does not show as active, with the data needed to undo it.
+    """A leftover fault that needs reverting, even though the ledger does not list it as active.
 
     ``by`` is how the fault was found (through a mark or a watchdog record), and ``why`` is the reason to revert it.
     """
@@ -74,14 +74,17 @@ class FaultHistory(Value):
 
 
 class Orphans(Value):
-    """Looks up orphaned faults in the ledger, and passes them to the ``FaultHolder`` to be reverted immediately."""
+    """Checks the ledger history of leftover faults, and hands orphans to the ``FaultHolder`` to revert immediately."""
 
     context: EngineContext
     fault_holder: FaultHolder
     warnings: WarningWriter
 
     def history(self, key: tuple[str, str], last_seq: int) -> FaultHistory:
-        """Return a fault's status in the ledger. ``last_seq`` identifies the last row at the start of the scan.
+        """Look up a fault's status in the ledger, by its ``(run id, target id)``.
+
+        ``last_seq`` is the ledger's latest sequence number when the recovery scan began. If the fault has any later
+        events, the result has ``changing`` set.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -94,7 +97,7 @@ class Orphans(Value):
         return FaultHistory(fault_status(events), changing, intent, end_phases[-1] if end_phases else "")
 
     def revert(self, orphan: OrphanedFault, history: FaultHistory) -> bool:
-        """Revert the orphan. If its fault kind is not available, write a warning and return False."""
+        """Revert an orphaned fault. If its kind is unavailable or not reversible, write a warning and return False."""
         context, kind = self.context, self.context.kinds.get(orphan.fault.kind)
         if kind is None or not kind.reversible:
             self.warnings.write(_missing_kind(orphan))

@@ -51,9 +51,8 @@ class RecordScan(Value):
     ) -> int:
         """Revert the orphaned faults in these watchdog records, and return how many there were.
 
-        Faults in ``known`` are skipped. It holds the ``(run id, target id)`` of each fault that this process is
-        handling or that is active in the ledger. ``last_seq`` is the number of the ledger's last row when the scan
-        began.
+        ``known`` holds the ``(run id, target id)`` of the faults to skip: those that this process is handling or that
+        are active in the ledger. ``last_seq`` is the ledger's latest sequence number when the scan began.
 
         Raises:
             LedgerError: the ledger cannot be read.

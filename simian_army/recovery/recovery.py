@@ -80,7 +80,7 @@ class Recovery(Struct):
         """Run the agent's periodic scan for abandoned faults, and return how many were taken over.
 
         Unlike ``recover``, this takes over a fault only if two consecutive scans find no process handling it. One scan
-        is not enough, because the ledger may still list a fault that has just ended as active.
+        is not enough, because a fault that has just ended may still appear active in the ledger.
         """
         with self._lock:
             return self._scan(seen_twice=True)
@@ -148,7 +148,7 @@ class Recovery(Struct):
         return count
 
     def _recovers_elsewhere(self, intent: AuditEvent) -> bool:
-        """Return whether this is a one-time fault, such as an eviction, that may belong to another cluster.
+        """Return whether this is a momentary fault, such as an eviction, that may have run in another cluster.
 
         Such a fault needs no revert, and this process cannot observe whether its workload recovers.
         """
@@ -190,7 +190,7 @@ class Recovery(Struct):
         return scopes_by_platform(scopes)
 
     def _take_over(self, event: AuditEvent, now: datetime, end_reason: Reason) -> AuditEvent | None:
-        """Take over an abandoned fault, given the INTENDED event that was written before its injection.
+        """Take over an abandoned fault. ``event`` is the ledger entry (INTENDED) written just before its injection.
 
         The fault stays active until its deadline, or ends immediately if ``end_reason`` is set. Return the event to
         record: ADOPTED if the fault stays active, or STUCK if this process cannot handle it. Return None if the fault

@@ -12,7 +12,7 @@ from simian_army.core.errors import Refused
 from simian_army.core.model import Mark
 
 MAX_TAGS = 10
-"""The maximum number of tags for one mark."""
+"""The maximum number of tags across which a mark (the signed record of an active fault) may be split."""
 
 AWS_LIMIT = 50
 """The maximum number of tags on an AWS resource, not counting AWS's own ``aws:`` tags."""
@@ -83,8 +83,9 @@ def read_mark(tags: Mapping[str, str], fleet: str) -> Mark | None:
 def tags_to_remove(tags: Mapping[str, str], mark: Mark) -> dict[str, str]:
     """Return the tags to delete in order to remove this fault's record from a resource.
 
-    If this fleet's tags record a different run, the result is empty. If they cannot be decoded, they are included. All
-    fleets share the ``simian-army/held`` tag, so it is left in place if another fleet has also marked the resource.
+    If this fleet's record on the resource is for a different fault, nothing is deleted. A record that cannot be decoded
+    is always deleted. All fleets share the ``simian-army/held`` tag, so it is left in place if another fleet has also
+    marked the resource.
     """
     present = read_mark(tags, mark.fleet)
     if present is not None and (present.fleet, present.run, present.kind) != (mark.fleet, mark.run, mark.kind):

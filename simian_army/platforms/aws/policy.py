@@ -41,7 +41,7 @@ ACTS_ON: Mapping[str, tuple[str, ...]] = {
 }
 """Maps each IAM action to the ARN patterns on which the policy allows it.
 
-An action that is not listed is either a read that requires ``Resource: *``, or comes from a plug-in.
+Unlisted actions are either reads that require ``Resource: *``, or actions that come from plug-ins.
 """
 
 NEED_NONE = frozenset({"sts:GetCallerIdentity"})

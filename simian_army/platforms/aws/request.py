@@ -256,7 +256,10 @@ def pages(client: Any, call: Call, key: str, size: int | None) -> Iterator[list[
 
 
 def _check_origin(call: Call, answer: Any) -> dict[str, Any]:
-    """Return the response if it came from AWS. boto3 treats any XML page with status 200 as an empty response."""
+    """Return the response if it has an AWS request ID, and raise an error if it does not.
+
+    Without this check, boto3 would accept any server's XML page with status 200 as an empty AWS response.
+    """
     metadata = answer.get("ResponseMetadata") if isinstance(answer, dict) else None
     if isinstance(metadata, dict) and metadata.get("RequestId"):
         return dict(answer)

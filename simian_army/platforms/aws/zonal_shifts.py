@@ -50,7 +50,7 @@ class Shift(Value):
 
     @classmethod
     def of(cls, raw: Any) -> Shift:
-        """Parse ARC's description of a shift."""
+        """Parse a zonal shift from an Application Recovery Controller API response."""
         keys = ("zonalShiftId", "resourceIdentifier", "awayFrom", "comment", "shiftType")
         return cls(*(str(raw.get(key) or "") for key in keys))
 

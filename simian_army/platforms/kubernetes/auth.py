@@ -182,9 +182,9 @@ T = TypeVar("T")
 
 
 def official_access(path: str, context: Context, timeout: float) -> Access:
-    """Load a context's credentials with the official client, which supports every method but is slow to import.
+    """Load a context's credentials with the official Kubernetes client.
 
-    ``path`` may list several kubeconfig files.
+    That client supports every authentication method, but is slow to import. ``path`` may list several kubeconfig files.
 
     Raises:
         ValueError: the context cannot be used.

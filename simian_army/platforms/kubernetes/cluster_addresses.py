@@ -18,7 +18,7 @@ Obj = dict[str, Any]
 
 
 class ObjectReader(Protocol):
-    """Lists objects, as ``Kubernetes`` does."""
+    """The listing methods that this module needs from the ``Kubernetes`` platform class."""
 
     def listed(self, kind: str) -> Mapping[str, Obj]:
         """Return all objects of a cluster-wide kind, by uid."""

@@ -34,10 +34,10 @@ ON_NODE = "spec.nodeName"
 RUNNING = ("status.phase", "Running")
 
 MANY = 100
-"""Pods are listed node by node only if that takes fewer than this many requests.
+"""The number of requests at which listing pods node by node is no longer worthwhile.
 
-To find the pods on certain nodes, we normally list pod metadata for each node. If that would take this many requests or
-more, we list full Pod objects instead, and filter them by node locally.
+To find the pods on certain nodes, we normally list pod metadata separately for each node. At or above this threshold,
+we list full Pod objects instead, and filter them by node locally.
 """
 
 Stands = tuple[tuple[str, tuple[str, ...]], ...]
@@ -118,8 +118,8 @@ class Finder(Value):
         pods on named nodes, or for the pods that use a ConfigMap or Secret. Such a selector describes a fault's blast
         radius, so it matches pods in any phase. If it names nodes, it also matches pods in every namespace.
 
-        A selector with ``placement`` finds only nodes and running pods. For pods that one of our faults created,
-        ``Target.facts["made"]`` is True.
+        A selector that filters by location (``placement``) finds only nodes and running pods. For pods that one of our
+        faults created, ``Target.facts["made"]`` is True.
 
         Raises:
             PlatformError: the kind is unknown, or a list is not complete.

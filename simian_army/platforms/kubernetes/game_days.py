@@ -67,10 +67,10 @@ class GameDayObjects(Value):
     namespaces: tuple[str, ...]
 
     def list(self, most: int) -> Listing:
-        """List the GameDay resources, normally returning no more than ``most`` per namespace.
+        """List the GameDay resources, up to a limit for each namespace.
 
-        New or edited GameDays, whose status is missing or out of date, may exceed that limit, up to a total of
-        ``2 * most`` per namespace.
+        Once ``most`` GameDays have been collected from a namespace, only new or edited ones (whose status is missing or
+        out of date) are added, up to a total of ``2 * most``.
         """
         scopes, counts, kept = Scopes((self.namespaces,)), Counter[str](), Counter[str]()
         seen, errors = set[str](), list[str]()
@@ -109,7 +109,7 @@ class GameDayObjects(Value):
         return found if found and found.uid == known.uid else None
 
     def write_status(self, known: GameDayObject, status: Json) -> None:
-        """Replace the status of an object that has not changed since it was read.
+        """Replace a GameDay's status, provided that the object has not changed since ``known`` was read.
 
         Raises:
             Conflict, Gone: the object has changed or was deleted.

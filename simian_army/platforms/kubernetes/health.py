@@ -144,8 +144,8 @@ def is_custom(group: Group) -> bool:
 def read_health(finder: Finder, target: Target, kinds: Sequence[str] = ()) -> Health:
     """Return the health of the workload that the target belongs to.
 
-    ``kinds`` selects which limits on losing pods to include: ``pdb`` for PodDisruptionBudgets, and ``hpa`` for
-    autoscaler minimums.
+    The result also shows how many pods the workload can lose under each kind of limit in ``kinds``: ``pdb`` for
+    PodDisruptionBudgets, and ``hpa`` for autoscaler minimums.
 
     Raises:
         PlatformError: the workload or its pods could not be read.

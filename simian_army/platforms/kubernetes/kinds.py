@@ -110,7 +110,7 @@ READ = {
     "grpcroute": Kind("gateway.networking.k8s.io", "v1", "grpcroutes", "GRPCRoute", optional=True),
     "rollout": ARGO_ROLLOUT,
 }
-"""The kinds that no fault targets or creates."""
+"""Additional kinds that Simian Army reads, keyed by their lower-case name."""
 
 _SERVICE_USERS = (
     Kind("networking.k8s.io", "v1", "ingresses", "Ingress"),

@@ -87,7 +87,7 @@ class PageReader(msgspec.Struct):
 
 
 class ReadWarnings(msgspec.Struct):
-    """Logs read failures without repeating them. Thread-safe.
+    """Logs a warning when a read fails, and suppresses duplicates. Thread-safe.
 
     A failure is logged again only if its reason changes, or if the read has succeeded in between.
     """
@@ -114,7 +114,7 @@ class ReadWarnings(msgspec.Struct):
 class ObjectLists:
     """Lists objects from one API server. ``unreadable`` is a running count of objects that could not be parsed.
 
-    Up to ``separate`` namespaces are listed individually; beyond that, one cluster-wide list is used.
+    ``separate`` is the maximum number of namespaces to list individually. Beyond that, one cluster-wide list is used.
     """
 
     separate: ClassVar[int] = 16

@@ -48,7 +48,7 @@ class ManifestClient(KubernetesClient):
 
     @property
     def host(self) -> str:
-        """The name used in error messages."""
+        """The text that error messages show in place of an API server's URL."""
         return "the manifests"
 
     def read(self, call: Call, started: Started | None = None) -> bytes:

@@ -46,8 +46,8 @@ def find_in_manifests(manifests: Sequence[Manifest], selectors: Sequence[Selecto
     A target's id is its index in ``manifests``, and ``Target.facts`` includes its file and line.
 
     The manifests may describe several clusters (see ``split_into_clusters``). An object that belongs to more than one
-    is returned once per cluster. If a cluster's manifests contain no Services at all, they may be defined elsewhere, so
-    each target's Services are reported as unknown.
+    is returned once per cluster. If a cluster's manifests contain no Services at all, each target's Services are
+    reported as unknown, because they may be defined in other files.
     """
     stored = [_with_metadata(number, manifest.content) for number, manifest in enumerate(manifests)]
     places = [(manifest.file, _identity(obj)) for manifest, obj in zip(manifests, stored, strict=True)]

@@ -41,9 +41,9 @@ def add_mark(obj: Json, mark: Mark) -> list[Json]:
 def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda _: True) -> list[Json]:
     """Return the JSON Patch operations that remove a fault's mark (its label and annotations) from an object.
 
-    The list is empty if the object is unmarked, or if it was marked by another fleet or another run. However, a mark
-    that cannot be parsed is always removed. So is a mark from another run in this fleet, if the ``genuine`` callback
-    finds that its signature is not valid for this object.
+    The list is empty if the object is unmarked, or if its mark belongs to another fleet or another run. Two kinds of
+    invalid mark are removed regardless: one that cannot be parsed, and one that names this fleet but fails the
+    signature check ``genuine``.
     """
     text = marks.mark_text(obj)
     present = marks.from_text(text) if text is not None else None
@@ -76,7 +76,7 @@ def is_created_by_us(key: bytes, fleet: str, meta: Meta) -> bool:
 
 
 def object_place(kind: str, scope: str, name: str) -> str:
-    """Return the identifier ``kind/scope/name``. Faults use it to record the objects that they create, for cleanup."""
+    """Return ``kind/namespace/name``, the identifier that a fault saves in order to clean up an object it created."""
     return f"{kind}/{scope}/{name}"
 
 

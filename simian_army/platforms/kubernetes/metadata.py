@@ -29,7 +29,7 @@ class OwnerRef(Struct, gc=False, frozen=True, rename="camel"):
 
 
 class ReadAnnotations(Struct, gc=False):
-    """The annotations that we use."""
+    """The Simian Army annotations that are parsed from every object's metadata."""
 
     fault: str | None = field(default=None, name=ANNOTATION)
     created_for: str | None = field(default=None, name=CREATED_FOR)
@@ -73,7 +73,7 @@ class Entry(Struct, gc=False):
 
 
 class Cursor(Struct, gc=False):
-    """List metadata: the continue token for the next page."""
+    """The ``metadata`` of a list response, which holds the continue token for the next page."""
 
     next: str | None = field(default=None, name="continue")
 
@@ -114,10 +114,10 @@ class SharedLabels:
 
 
 _REFUSALS = (("opt_out", annotation_key(OPT_OUT)), ("spare_on", annotation_key(SPARE_ON)))
-"""The annotations that exclude an object from faults, as ``(attribute name, label key)`` pairs.
+"""The annotations that exclude an object from faults.
 
-The parser always reads each of these annotations into the named attribute. It then copies the value into the object's
-parsed labels under the label key, so that the annotation can be checked like a label.
+Each pair holds the ``ReadAnnotations`` attribute that stores the annotation, and a label key. The parser always copies
+the value into the object's parsed labels under that key, so that the annotation can be checked like a label.
 """
 
 

@@ -167,8 +167,8 @@ class NodeNeeds(Value):
 class Nodes(Struct):
     """All nodes of a cluster.
 
-    Eligible nodes are computed once per set of scheduling requirements, because a cluster may have thousands of
-    nodes and thousands of workloads.
+    The nodes that can run a pod are cached for each set of scheduling requirements, because a cluster may have
+    thousands of nodes and thousands of workloads.
     """
 
     every: Sequence[Node]

@@ -76,7 +76,7 @@ class Owners(Struct):
             missing = {(scope, ref.uid): ref for scope, ref in above if ref}
 
     def all_namespaces(self) -> frozenset[str]:
-        """Return the names of all namespaces and remember their labels; empty if we may not list them."""
+        """Return the names of all namespaces, and cache their labels. The result is empty if they cannot be listed."""
         metas = self.bulk.listed(NAMESPACE, "")
         self._namespaces |= {meta.name: meta.labels or {} for meta in metas}
         return frozenset(meta.name for meta in metas)
@@ -85,8 +85,11 @@ class Owners(Struct):
         """Return whether to use one cluster-wide list instead of a separate list for each namespace.
 
         ``namespaces`` is the number of namespaces to cover. A cluster-wide list is chosen if there are many, or if we
-        do not know which namespaces the cluster has. The threshold can be higher when listing full objects (``whole``),
-        because with separate lists, one response can be parsed while the others are still arriving.
+        do not know which namespaces the cluster has. If ``self.wide`` is set, it is also chosen when at least half of
+        the known namespaces are needed.
+
+        That last rule does not apply to lists of full objects (``whole``). Separate lists suit those better, because
+        one response can be parsed while the others are still arriving.
         """
         most = self.wide and not whole and namespaces * 2 >= len(self._namespaces)
         return most or namespaces > self.bulk.lists.separate or not self._namespaces
@@ -137,7 +140,10 @@ class Owners(Struct):
             self._known |= owners
 
     def _read(self, named: tuple[str, str], scopes: Mapping[str, Sequence[OwnerRef]]) -> dict[tuple[str, str], Owner]:
-        """Read the owners of one kind."""
+        """Fetch the objects that these owner references point to, and return them keyed by ``(namespace, UID)``.
+
+        ``scopes`` groups the references by namespace. They all have the ``(apiVersion, kind)`` given in ``named``.
+        """
         kind = self._kind(*named)
         wide = self.wide and self.prefer_one_list(len(scopes))
         metas = self.bulk.metas(kind, scopes, wide=wide) if kind else {}
@@ -176,10 +182,10 @@ def with_template(family: Family, name: str, labels: Mapping[str, str]) -> Famil
 
 
 def _own_labels(owner: Owner) -> Mapping[str, str] | None:
-    """Return an owner's parsed labels, which also include some of its annotations.
+    """Return an owner's labels, leaving out any annotations that a ReplicaSet inherited from its Deployment.
 
-    For a ReplicaSet that belongs to a Deployment, the annotations are left out. They are copies of the Deployment's,
-    and they remain on the ReplicaSet even after they are removed from the Deployment.
+    The metadata parser stores some annotations among the labels. A ReplicaSet's inherited annotations may be stale,
+    because they remain even after they are removed from the Deployment.
     """
     is_copy = owner.ref.kind == "ReplicaSet" and owner.above is not None and owner.above.kind == "Deployment"
     if not is_copy or not owner.labels or not any(key.startswith(annotation_key("")) for key in owner.labels):

@@ -1,16 +1,16 @@
 """Compute the RBAC permissions that Simian Army needs in a cluster, from its configuration.
 
-Three programs need them: the agent; the watchdog, which reverts faults if the agent dies; and the leaver,
-``simian leave``, which uninstalls both.
+Three programs need them: the agent; the watchdog, which reverts faults if the agent dies; and ``simian leave``, which
+uninstalls both.
 
-``simian check`` verifies that the cluster grants these permissions, ``simian rbac`` prints them, and the chart has them
-as data (``files/rights.json``), because its templates cannot run this code. Tests compare that file with this code, and
-use a real API server's audit log to check that no permission is missing or unused. The exception is ``create`` on
+``simian check`` verifies that the cluster grants these permissions, and ``simian rbac`` prints them. Helm templates
+cannot run this code, so the chart has a copy in ``files/rights.json``. Tests compare that file with this code, and use
+a real API server's audit log to check that no permission is missing or unused. The exception is ``create`` on
 ``pods/exec``: the server checks this permission before running a command, but it never appears in the audit log.
 
-Simian Army always searches nodes and pods for fault marks, because an earlier configuration may have left marks behind.
-Reading the fleet's signing key needs no permission, because the chart passes it in an environment variable. (A mounted
-Secret file would be group-readable.)
+Permission to list nodes and pods is always included, because faults from an earlier configuration may still need to be
+found and reverted. No permission is needed to read the fleet's signing key: the chart passes it in an environment
+variable, since a mounted Secret file would be group-readable.
 """
 
 from __future__ import annotations
@@ -200,9 +200,10 @@ class Grant(NamedTuple):
 
 
 class PermissionRow(Value):
-    """One row of the RBAC table: permissions that ``programs`` need if the condition ``when`` holds.
+    """One row of the table from which Simian Army's RBAC rules are generated.
 
-    An empty ``when`` means always. The conditions are defined in ``_applies``.
+    The row grants ``verbs`` on ``resources`` to each of ``programs``. If ``when`` is set, the row is used only if the
+    configuration meets that condition (see ``_applies``).
 
     ``where`` selects the namespaces in which the permissions are granted:
 
@@ -212,8 +213,11 @@ class PermissionRow(Value):
     - ``cluster``: cluster-wide.
     - ``lease``, ``halt``, ``records``, ``home``: the namespaces of our own objects.
 
-    ``names`` sets the rule's ``resourceNames``. It can refer to our own objects, the configured ``namespaces``, or
-    kube-system (``root``), whose UID identifies the cluster.
+    ``names`` selects the rule's ``resourceNames``:
+
+    - ``lease``, ``halt``, ``deployments``: our own Lease, halt ConfigMap or Deployments.
+    - ``namespaces``: the configured namespaces.
+    - ``root``: the kube-system namespace, whose UID identifies the cluster.
     """
 
     programs: tuple[Program, ...]

@@ -71,7 +71,10 @@ LONGEST_LOG_LINE = 10_000
 """The maximum number of bytes read from one log line."""
 
 MARGIN = 2.0
-"""The leader lease must outlast a request's timeout by this many seconds, so that only the leader writes."""
+"""A safety margin, in seconds, that keeps a write from finishing after this agent's leader lease has expired.
+
+``may_go_on`` requires the time left on the lease to cover the request timeout plus this margin.
+"""
 
 
 @with_older_names("KubernetesNearPort")
@@ -409,9 +412,9 @@ class Kubernetes(Value):
         return [entry.whole for entry in self.finder.lists.all(call) if entry.whole]
 
     def exists(self, kind: str, scope: str, name: str) -> bool:
-        """Return whether an object exists, without fetching it.
+        """Return whether an object exists, requesting only the summary row that ``kubectl get`` would print.
 
-        Not even the metadata is fetched, because a Secret's annotations may contain its secret data.
+        The object's metadata is not fetched, because a Secret's annotations may contain its secret data.
         """
         call = Call("get", find_kind(kind), scope, name, query=(("includeObject", "None"),), table=True)
         return self.client.read_object(call) is not None

@@ -35,7 +35,7 @@ from simian_army.platforms.kubernetes.target_reads import CheckedPods
 from simian_army.platforms.kubernetes.watch import current_version, stream_changes
 
 WATCH_SECONDS = 20
-"""The duration of one watch request, in seconds. A feed without listeners stops when its watch ends."""
+"""The duration of one pod watch request, in seconds. The watch is renewed only if it still has listeners."""
 
 RETRY_EVERY = 2.0
 """Seconds between list requests while the pods cannot be watched."""

@@ -53,8 +53,8 @@ Place: TypeAlias = tuple[str, str]
 class PolicyReports(Value):
     """Manages the policy reports that this fleet writes to a cluster. Other reports are never modified.
 
-    ``monkeys`` lists all monkeys that write reports. ``may_go_on`` is called before each write, which is skipped if it
-    returns False, for example because this agent is no longer the leader.
+    ``monkeys`` lists all monkeys that write reports. A write is skipped if the ``may_go_on`` callback returns False,
+    for example because this agent is no longer the leader.
     """
 
     finder: Finder

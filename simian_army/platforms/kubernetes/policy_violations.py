@@ -65,7 +65,10 @@ class PolicyResults(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def violations(self, namespace: str) -> Sequence[PolicyViolation]:
-        """Return the policy violations in a namespace. The result may also include violations in other namespaces.
+        """Return the policy violations in a namespace.
+
+        If the configured namespaces use wildcards, reports are listed cluster-wide, so the result covers other
+        namespaces too.
 
         Raises:
             Forbidden, PlatformError: a report cannot be read, or the cluster serves no policy report API.

@@ -180,7 +180,7 @@ class MetadataDecoder:
 
 
 def _single_fields(data: bytes, at: int, end: int) -> tuple[dict[int, bytes], int]:
-    """Decode the leading fields of an ``ObjectMeta`` protobuf message that occur only once, such as the name and UID.
+    """Decode the non-repeated fields, such as the name and UID, at the start of an ``ObjectMeta`` protobuf message.
 
     Return their raw values by protobuf tag, and the offset at which decoding stopped. This relies on the server writing
     fields in field-number order, which puts these fields before the labels.
@@ -206,7 +206,7 @@ def _open_envelope(body: bytes) -> tuple[str, int, int]:
 
 
 def _message(data: bytes, start: int, end: int) -> dict[int, bytes]:
-    """Return the fields of a message by key."""
+    """Return the raw field values of the protobuf message in ``data[start:end]``, keyed by tag."""
     return {key: data[start:end] for key, start, end in _fields(data, start, end)}
 
 

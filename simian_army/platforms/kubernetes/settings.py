@@ -68,7 +68,7 @@ class ClusterSettings(Value):
     """Settings for one cluster. Set ``context`` (a name in the kubeconfig, or ``in-cluster``) or ``url``, not both.
 
     - ``url``: an API server to connect to without credentials; neither the kubeconfig nor the environment is read.
-    - ``namespaces``: patterns (``*`` as in a shell; a leading ``!`` excludes).
+    - ``namespaces``: glob patterns for the namespaces to use. A leading ``!`` excludes the matching namespaces.
     - ``timeout``: the request timeout in seconds. ``page_size``: the number of objects per page of a list.
     - ``keep``: how many pods of a workload must stay ready.
     - ``floors``: the sources of lower limits on a workload's pod count, ``pdb`` and ``hpa`` (see

@@ -38,8 +38,8 @@ Beyond that, a single cluster-wide list is faster, and is used if it is permitte
 def survey(finder: Finder, targets: Sequence[Target], kinds: Sequence[str]) -> dict[str, Health]:
     """Return the health of each target's workload, keyed by ``namespace/Kind/name``.
 
-    ``kinds`` selects which limits on losing pods to include: ``pdb`` for PodDisruptionBudgets, and ``hpa`` for
-    autoscaler minimums.
+    The result also shows how many pods the workload can lose under each kind of limit in ``kinds``: ``pdb`` for
+    PodDisruptionBudgets, and ``hpa`` for autoscaler minimums.
 
     Raises:
         PlatformError: the workloads or their pods could not be read.

@@ -35,9 +35,10 @@ a shorter timeout, that event would not arrive.
 """
 
 LEAST_LEAD = timedelta(seconds=WATCH_SECONDS + 0.5)
-"""The minimum lead time for refreshing cached object lists before a run, so that the watches finish in time.
+"""The time needed to refresh the cached object lists with watch requests.
 
-If the run is due sooner than this, its targets are fetched with ordinary list requests instead.
+The agent searches for a scheduled run's targets in advance. If the run starts in less than this time, the search skips
+the cache and uses ordinary list requests.
 """
 
 MANY = 16
@@ -187,7 +188,7 @@ class Copies:
         return updated
 
     def _update(self, call: Call, copy: Copy) -> Copy:
-        """Return a cached list with all changes since its resourceVersion applied.
+        """Fetch the changes made since a list was cached, and return an updated copy of the list.
 
         Raises:
             Forbidden, PlatformError: the changes cannot be read from the API server.

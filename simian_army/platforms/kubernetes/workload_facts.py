@@ -84,8 +84,8 @@ class Workload(Value):
 class WorkloadFacts(Value):
     """Looks up the objects related to workloads, such as disruption budgets, and summarises them for ``Target.facts``.
 
-    ``keep`` is how many of a workload's pods must stay ready. ``floors`` selects which other limits on losing pods
-    apply: PodDisruptionBudgets, autoscaler minimums or both (see disruption_budgets.py).
+    ``keep`` is how many of a workload's pods must stay ready. ``floors`` selects additional lower limits on the pod
+    count: PodDisruptionBudgets, autoscaler minimums or both (see disruption_budgets.py).
     """
 
     lists: ObjectLists

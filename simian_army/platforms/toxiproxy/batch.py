@@ -59,7 +59,7 @@ class ToxicRemoval(Struct):
     _unsent: set[Toxic] = field(default_factory=set)
 
     def send(self, toxics: Sequence[Toxic]) -> None:
-        """Delete these toxics in parallel, without retries. Any not started within ``SEND_FOR`` seconds are skipped."""
+        """Delete these toxics in parallel, without retries. Stop sending requests after ``SEND_FOR`` seconds."""
         deadline = self.clock.monotonic() + SEND_FOR
 
         def remove(toxic: Toxic) -> None:

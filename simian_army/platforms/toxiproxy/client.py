@@ -92,9 +92,10 @@ class ToxiproxyClient(Struct):
     def _explained(self, url: str, error: PlatformError) -> PlatformError:
         """Return the error, with advice added if a proxy is hanging.
 
-        If a toxic is changed while one of its proxy's clients is not reading, toxiproxy blocks requests for that proxy
-        and for the list of proxies until the client reads again. If the client is gone, those requests block forever.
-        tests/platforms/toxiproxy/test_stalled_client.py shows why we do not disable the proxy as a workaround.
+        A proxy hangs if its toxics are changed while a connected client has stopped reading data. Toxiproxy then blocks
+        requests for that proxy and for the list of proxies until the client reads again. If the client is gone, those
+        requests block forever. tests/platforms/toxiproxy/test_stalled_client.py shows why we do not disable the proxy
+        as a workaround.
         """
         if url == VERSION or _never_sent(error.__cause__):
             return error
@@ -157,7 +158,7 @@ class QuotedName(str):
 
 
 def bind_library(client: ToxiproxyClient) -> Any:
-    """Return a ``toxiproxy.Toxiproxy`` object that sends all requests, including its proxies', through ``client``.
+    """Return a ``toxiproxy.Toxiproxy`` object that sends its requests through ``client``, as do its proxy objects.
 
     The toxiproxy library normally uses one global ``APIConsumer``, and so supports only one host and port. Instead of
     patching the library, this function copies its methods and makes the copies use ``client``.

@@ -233,7 +233,11 @@ def names_on(proxy: Json, toxic_name: str) -> list[str]:
 
 
 def is_addressable(name: str) -> bool:
-    """Return whether the name is usable in a URL path. The server decodes slashes and resolves dots before routing."""
+    """Return whether a proxy with this name can be addressed in an API URL.
+
+    Percent-encoding cannot protect a slash, or the names ``.`` and ``..``, because the server decodes and normalises
+    the path before routing the request.
+    """
     return 0 < len(name) <= MAX_LENGTH and "/" not in name and name not in (".", "..") and name.isprintable()
 
 

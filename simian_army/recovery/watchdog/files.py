@@ -25,7 +25,7 @@ class FileRecordStore(Struct):
     """A ``RecordStore`` that uses a directory, for an agent and a watchdog on the same machine.
 
     The directory is readable only by its owner (0700). Writes are flushed to disk before a call returns, except for
-    heartbeats and revert failures.
+    heartbeats and the error messages of failed reverts.
     """
 
     path: Path

@@ -54,10 +54,10 @@ class HeartbeatWriter(Struct):
 
 
 class HeartbeatReader(Struct):
-    """Tracks the time since the other process's last heartbeat.
+    """Tracks the time since a monitored process (the agent or the watchdog) last wrote a heartbeat.
 
-    The reader times each change of the heartbeat with its own monotonic clock, because the other process's clock may be
-    wrong.
+    The reader times each change of the heartbeat with its own monotonic clock, because the monitored process's clock
+    may be wrong.
     """
 
     clock: Clock
@@ -69,7 +69,7 @@ class HeartbeatReader(Struct):
         self._started_at = self.clock.monotonic()
 
     def update(self, heartbeat: str) -> None:
-        """Update this reader with the other process's latest stored heartbeat."""
+        """Record the heartbeat that was just read from the store, and note the time if it has changed."""
         if heartbeat and heartbeat != self._last:
             # The first heartbeat proves nothing: the process that wrote it may have died long ago.
             self._changed_at = self.clock.monotonic() if self._last else self._changed_at
@@ -77,16 +77,16 @@ class HeartbeatReader(Struct):
 
     @property
     def stopped(self) -> bool:
-        """True if we saw the other process shut down cleanly."""
+        """True if we saw the monitored process shut down cleanly."""
         return self._last == STOPPED and self._changed_at is not None
 
     @property
     def alive(self) -> bool:
-        """True if we have seen a new heartbeat from the other process, and it has not reported a shutdown."""
+        """True if we have seen a new heartbeat from the monitored process, and it has not reported a shutdown."""
         return self._changed_at is not None and not self.stopped
 
     def age(self) -> float:
-        """Return the seconds since the other process's heartbeat last changed, or since this reader was created."""
+        """Return the seconds since the monitored process's heartbeat last changed, or since this reader was created."""
         return self.clock.monotonic() - (self._started_at if self._changed_at is None else self._changed_at)
 
 

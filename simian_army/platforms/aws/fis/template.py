@@ -117,7 +117,7 @@ class StopCondition(Value):
 
 
 class Options(Value, rename="camel"):
-    """The options of a template."""
+    """An FIS template's ``experimentOptions``."""
 
     account_targeting: str = "single-account"
     empty_target_resolution_mode: str = "fail"

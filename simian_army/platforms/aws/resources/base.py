@@ -16,12 +16,14 @@ if TYPE_CHECKING:
 
 
 class Resources(ABC):
-    """One kind of target, identified by ARN. All methods propagate the errors of ``RegionClient``.
+    """The base class for finding, reading and tagging one kind of AWS resource, such as databases.
+
+    Resources are identified by ARN, and all methods propagate ``RegionClient`` errors. Subclasses set these attributes:
 
     - ``group_kinds``: the kinds of group whose health this class reports (``KIND`` in ``account/region/KIND/NAME``).
     - ``is_marked_by_tags``: whether active faults leave tags on these resources, which recovery must search for.
     - ``trial_reads``: the read actions needed to find resources of this kind, each with the parameters of a cheap
-      request.
+      request that `simian check` sends to test the permission.
     - ``fault_reads``: like ``trial_reads``, but for read actions that only faults need. They are tested if such a fault
       is configured.
     - ``trial_changes``: write actions that `simian check` can test on a nonexistent resource. In their parameters,

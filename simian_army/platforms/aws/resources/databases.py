@@ -122,8 +122,9 @@ def health_of_members(group: Group, arn: str, members: Mapping[str, str], parts:
 
     ``members`` maps each instance's name to its state. ``parts`` does the same for other components, such as shards.
 
-    A failover targets the whole database or cache, but takes down only one instance. To reflect this, ``Health.up``
-    identifies the first instance in ``members`` by the target's own ``arn``.
+    Guards work out how many instances a fault takes down by looking for its target's ID in ``Health.up``. A failover
+    targets the whole database or cache (``arn``) but takes down only one instance, so the first instance in ``members``
+    is given ``arn`` as its ID.
     """
     ids = {name: f"{arn}/{name}" if number else arn for number, name in enumerate(members)}
     up = frozenset(ids[name] for name, state in members.items() if state in _SERVING)
