@@ -40,14 +40,14 @@ from simian_army.engine.outcome import Candidates
 SHOWN = 10
 """The text output lists at most this many runs per monkey, and this many target groups."""
 GROUPS = 100
-"""The maximum number of unselected workloads that the plan checks against the guards.
+"""The maximum number of extra workloads to check against the guards, beyond those that the planned runs select.
 
-Checking workloads that no planned run selects improves the estimate of how often each workload is targeted.
+Knowing which of them would be denied improves the estimate of how often each workload is targeted.
 """
 LONGEST_REASON = 160
 """The maximum length of a denial reason, in characters. `simian why` prints the full text."""
 LONGEST_SEARCH = 15.0
-"""The time limit for planning, in seconds. With `every: 2s`, planning every run would take minutes."""
+"""The time limit for planning, in seconds. Without it, a schedule such as `every: 2s` would take minutes to plan."""
 ASSUMPTION = "assuming that targets do not change and always recover"
 
 

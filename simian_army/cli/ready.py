@@ -34,9 +34,9 @@ if TYPE_CHECKING:
 EVERY = 2.0  # seconds between two checks, with --wait
 
 SHOWN = 3
-"""The maximum number of reasons to print for each suggested fix when a workload is not ready.
+"""The maximum number of reasons to print on one line when explaining why a workload is not ready.
 
-Any other reasons with the same fix are summarised as a count.
+Reasons with the same fix share a line. Any beyond this limit are summarised as a count.
 """
 
 COLORS = {"ready": "green", "not ready": "red", "unknown": "yellow"}

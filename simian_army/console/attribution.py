@@ -39,7 +39,8 @@ No fault has a planned duration longer than this.
 class Asked(Value):
     """The targets or namespace that a user looked up, to find out whether a fault caused an incident.
 
-    Either ``targets`` is set, and the search also covers their workloads, or ``namespace`` and ``platform`` are set.
+    A search for targets sets ``targets``, and also covers the workloads that they belong to. A search for a whole
+    namespace sets ``namespace`` and ``platform`` instead.
     """
 
     label: str
@@ -135,8 +136,8 @@ def _late_runs(ledger: SqlLedger) -> set[str]:
 def targets_in(intents: Sequence[AuditEvent]) -> Iterator[Target]:
     """Yield everything that these faults affected, so that a user's search can be matched against it.
 
-    That is each fault's target, plus a stand-in ``Target`` for each workload that was affected indirectly. The data
-    comes from the ledger, so it includes targets that have since been deleted.
+    Each fault's target is followed by a minimal ``Target`` for each workload that the fault affected indirectly. The
+    data comes from the ledger, so it includes targets that have since been deleted.
     """
     for intent in intents:
         target = fault_of(intent)[0].target

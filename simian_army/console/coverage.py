@@ -19,7 +19,7 @@ MAX_AGE = 60.0
 PATIENCE = 1.0
 """Seconds that a page waits for fresh coverage data.
 
-The wait is short, because the same page has the buttons that stop faults and must load quickly.
+The page must load quickly, because it also has the buttons that stop faults.
 """
 
 MAX_ROWS = 100

@@ -1,7 +1,7 @@
-"""Fetch the slow parts of the console's data: the leader, running game days, halts and the watchdog's records.
+"""Read the fleet's state for the console: its leader, running game days, halts and the watchdog's records of faults.
 
-All open pages share the results. Nothing is read while no page is open, and a source that hangs delays a page only
-briefly.
+These reads can be slow, so they run in the background and all open pages share the results. If a read hangs, a page
+stops waiting for it after a few seconds. Nothing is read unless a page is open.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ class SharedReading(Struct, Generic[T]):
 class FleetState(Value):
     """A snapshot of the fleet's leader, halts, watchdog records and unfinished game days.
 
-    ``forgotten`` lists the ledgers that the fleet used earlier and whose events are missing from its current ledger.
+    ``forgotten`` lists any previous ledgers whose events were not carried over to the current one.
     Each ``*_error`` field holds an error message if the corresponding value could not be read.
     """
 

@@ -39,7 +39,7 @@ class Console(Value):
 
     @property
     def may_start(self) -> bool:
-        """True if `console.start` is enabled, so users may start faults or unblock them (such as by lifting a halt)."""
+        """True if `console.start` lets users start faults or unblock them, for example by lifting a halt."""
         return self.context.loaded.settings.console.start
 
     def require_start(self) -> None:
@@ -74,7 +74,7 @@ class Visit(Value):
     def context(self) -> Context:
         """A copy of the console's context that records the user who pressed the button as the author of new events.
 
-        To run faults or game days, use `open_context` instead, because they need a separate lease and listeners.
+        Faults and game days need their own leader lease and event listeners, so run them with `open_context` instead.
         """
         context = self.console.context
         return replace(context, event_factory=replace(context.event_factory, actor=self.actor))

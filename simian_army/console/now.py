@@ -135,8 +135,8 @@ def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> A
 def _with_halts(line: Answer, around: FleetState) -> Answer:
     """Add any halts to the headline.
 
-    The headline of a halted fleet is never green. If a fault is active or the state is unknown, the headline reports
-    that before the halt.
+    The headline of a halted fleet is never green. If the headline reports an active fault or an unknown state, that
+    warning stays first and the halt is appended.
     """
     if halt := around.fleet_halt:
         halted = sentence(f"the fleet was {halt}")

@@ -120,7 +120,10 @@ def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) 
 
 
 def _runs_to_analyse(context: Context, workload: WorkloadCoverage) -> Iterator[str]:
-    """Yield the IDs of the workload's failed runs that still need an analysis. Runs that block faults come first."""
+    """Yield the IDs of the workload's failed runs that still need an analysis.
+
+    Runs whose failure is currently blocking new faults on the workload come first.
+    """
     for attempt in blocking_faults(context):
         if attempt.stopped and workload.id in (attempt.group, attempt.name, *attempt.stopped.groups):
             yield attempt.run

@@ -65,7 +65,7 @@ class PendingApproval(Value):
 
     @property
     def annotated(self) -> ApprovalObject:
-        """The object to annotate to approve the fault: the target's namespace, or the node if the target is a node."""
+        """The object that needs the approval annotation: the target's namespace, or the target if it is a node."""
         target = self.fault.target
         return ApprovalObject("namespace", target.scope) if target.scope else ApprovalObject(target.kind, target.name)
 

@@ -80,7 +80,7 @@ def key_for(ledger: Ledger, monkey: str, workload: Target, revision: str, *, is_
     """Return the ledger key that ensures that a monkey runs only once for each revision of a workload.
 
     If the revision already triggered a run, the same key is returned again, so the ledger rejects the duplicate.
-    However, if that run was abandoned because the revision was rolled back too soon, a new key allows another attempt.
+    However, if that run was cancelled before it started, for example by a rollback, a new key allows another attempt.
 
     Return "" if no run is due, which is the case after a rollback to an older revision that never triggered one.
 

@@ -232,15 +232,16 @@ class HaltSwitch(Protocol):
     def last_read(self, platform: str = "", scopes: Collection[str] = (), max_wait: float = 0.0) -> HaltState:
         """Return the most recently read halt state, without blocking.
 
-        A source counts as a halt once it has been unreadable for more than ``max_wait`` seconds.
+        If a source of halts, such as a ConfigMap, has been unreadable for more than ``max_wait`` seconds, it is assumed
+        to contain a halt.
         """
         ...
 
     def refresh(self) -> None:
         """Start updating the cached halts in the background.
 
-        Only the sources that are due for a refresh are read again. Halts on individual scopes, such as namespaces, are
-        checked for the scopes that were queried recently.
+        Only the sources that are due for a refresh are read again. A namespace or other scope is checked for halts only
+        if a caller has queried it recently.
         """
         ...
 

@@ -153,12 +153,11 @@ class Attempt(RenamedValue):
     """A summary of one past or active fault, built from its ledger events.
 
     - ``at``: when the fault was recorded, just before its injection. ``phase``: its latest phase.
-    - ``open``: True until the fault reaches one of the phases in ``ENDS``.
-    - ``target``, ``name``: the target's id and display name. ``places``: where the target ran at the time.
+    - ``open``: True until the ledger records an event that ends the fault (see ``ENDS``).
+    - ``target``, ``name``: the target's id and display name. ``places``: its node, zone and region at the time.
     - ``groups``: the workloads, besides the target's own, that are expected to recover from the fault.
     - ``since``: when the fault became STUCK; None if it is not stuck.
-    - ``stopped``: set if the run failed and still awaits `simian analyse`. Until then, the group is excluded from
-      faults.
+    - ``stopped``: set if the run failed and still awaits `simian analyse`. Until then, the group is blocked.
     - ``cluster``: the uid of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
     """
 
@@ -355,7 +354,7 @@ GENERATED_KEY = "once/"
 
 
 def unique_key(event: AuditEvent) -> str:
-    """Return the event's key, or a hash of its content if it has none.
+    """Return the event's deduplication key. If the event has no key, derive one from a hash of its content.
 
     The key makes it safe to retry a write whose response was lost, because the ledger stores the event only once.
     """

@@ -64,9 +64,9 @@ class FaultOptions(Value):
       ``blast_radius``. Faults with any other value are denied.
     - ``unavailable_for``: a method that returns ``unavailable`` for one fault, if the value depends on its parameters.
     - ``most_unavailable``: a method that returns how many pods or instances become unavailable in each affected
-      workload. Default: all. The fault's ``others`` are set before this method is called.
+      workload. Default: all. The method can read the blast radius from ``Fault.others``.
     - ``irreversible_because``: a method that returns why a reversible fault has effects that its revert cannot undo, or
-      an empty string. It is called first with a target from a listing, and later with the fault's ``others`` set.
+      an empty string. It is called first with a target from a listing, and again once ``Fault.others`` is set.
     - ``only_removes_pods``: True if the fault makes pods unavailable only by evicting or deleting them, so the run
       fails if a remaining pod crashes. By default, the pods that the fault makes unavailable are expected to restart.
     - ``degrades``: True if the groups in the blast radius must recover even though they stay available.
@@ -83,8 +83,8 @@ class FaultOptions(Value):
 
     - ``effect_delay``: a method that returns how many seconds the target may take to shut down before the effect shows.
     - ``effect_takes``: a method that returns how many seconds the platform may take to carry out a momentary fault.
-      Nothing blocks on the effect: ``observe`` is polled until nothing is in progress or that time has passed, possibly
-      by a later process, which receives the result of ``prepare``. The groups' recovery limit is extended by this time.
+      The groups' recovery limit is extended by this time. The engine polls ``observe`` in the background until the
+      operation finishes or the time is up. Another process may take over the polling, using the result of ``prepare``.
     - ``revert_takes``: how many seconds clients may still see the fault after its revert starts. The agent starts the
       revert this long before the deadline.
     - ``target_replaces``: True if the target itself replaces what a momentary fault destroys.
@@ -232,7 +232,7 @@ class FaultOptions(Value):
         ]
 
     def permissions_on(self, kinds: Collection[str]) -> list[Sequence[str]]:
-        """Return the permissions that the fault needs for these target kinds, omitting any specific to other kinds."""
+        """Return the permissions that the fault needs if it is used only on these kinds of target."""
         unused = [each for kind, own in self.permissions_by_kind.items() if kind not in kinds for each in own]
         return [permission for permission in self.permissions if permission not in unused]
 

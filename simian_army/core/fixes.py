@@ -32,7 +32,7 @@ def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
 
 
 def join_fixes(fixes: Sequence[Fix]) -> Fix | None:
-    """Merge several fixes that must all be applied into a single ``Fix``. Return None if ``fixes`` is empty."""
+    """Combine several fixes into one that requires all of their changes. Return None if ``fixes`` is empty."""
     different = list(dict.fromkeys(fixes))
     if len(different) < 2:
         return next(iter(different), None)

@@ -31,17 +31,19 @@ def _changes_any_time(_target: Target, now: datetime) -> datetime:
 class GuardOptions(Value):
     """The optional attributes of a guard, with their defaults.
 
-    A guard that declares none is called once for each selected target, and by `simian plan` for each run.
+    A guard receives a ``Scene``, which describes a fault and its circumstances, and allows or denies the fault. By
+    default, it is called once for each selected target, and by `simian plan` for each run.
 
-    When the guard is called:
+    Flags that change when the guard is called:
 
-    - ``early``: for every candidate, before selection. The scene then has only the target, the time and the monkey.
-    - ``when_recorded``: again inside the transaction that records the fault, because a fault recorded a moment ago
-      could change the verdict. The guard must decide from the scene alone, because the open transaction blocks
-      other agents.
-    - ``while_held``: every few seconds while the fault is active. A denial ends the fault. The scene then has ``held``
-      set, and has neither ``recent`` nor group health.
-    - ``faults_only``: never for a resilience test, which harms no existing pod.
+    - ``early``: call it for every candidate, before targets are selected. The scene then has only the target, the time
+      and the monkey.
+    - ``when_recorded``: call it again inside the transaction that records the fault, because a fault recorded a moment
+      ago could change the verdict. The open transaction blocks other agents, so the guard must decide quickly, from the
+      scene alone.
+    - ``while_held``: call it every few seconds while the fault is active. A denial ends the fault. The scene then has
+      ``held`` set, and has neither the fault history (``recent``) nor group health.
+    - ``faults_only``: skip the guard for resilience tests (`simian test`), which do not harm existing pods.
 
     What `simian plan` and `simian why` assume about later runs:
 
@@ -51,13 +53,13 @@ class GuardOptions(Value):
 
     For ``early`` guards, which may be called for thousands of targets:
 
-    - ``differs``: a method that returns whether a target must be checked individually, because the verdict may depend
-      on its id, name, age or ``Target.facts``. Otherwise, a workload's pods or instances share one verdict if they have
-      the same labels. Set ``differs`` to None if they can always share it. Default: always True.
+    - ``differs``: a method that returns True if a target must be checked individually, because the verdict may depend
+      on its id, name, age or ``Target.facts``. Targets for which it returns False share one verdict if they have the
+      same workload and labels. Set ``differs`` to None if no target needs an individual check. Default: always True.
     - ``changes``: a method that returns the first time after ``now`` at which a target's verdict may change, or None
       if it never will. Default: at any time.
 
-    For guards that need more than their input (the ``Scene``) normally provides:
+    For guards that need more than the scene normally provides:
 
     - ``looks_back_to``: a method that returns the earliest time that the fault history in ``scene.recent`` must cover.
       Default: a few days ago.
@@ -77,5 +79,8 @@ class GuardOptions(Value):
 
     @classmethod
     def of(cls, guard: object) -> GuardOptions:
-        """Read a guard's options. No other code looks up these attributes."""
+        """Collect the options that a guard declares, using defaults for the rest.
+
+        All other code reads the options from the result, never from the guard itself.
+        """
         return cls(**{name: getattr(guard, name) for name in cls.__struct_fields__ if hasattr(guard, name)})

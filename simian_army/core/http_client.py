@@ -192,7 +192,8 @@ def _read_body(response: urllib3.BaseHTTPResponse, limit: int) -> bytes:
 
 
 def _translate(error: BaseException, timeout: float, *, sent: bool) -> HttpError:
-    """Convert an exception to an ``HttpError``. Use the root cause, because urllib3's own messages include the URL."""
+    """Convert an exception to an ``HttpError``."""
+    # Report the root cause, because urllib3's own messages include the URL, which may contain secrets.
     while isinstance(error, urllib3.exceptions.HTTPError) and (cause := error.__cause__ or error.__context__):
         error = cause
     if isinstance(error, TimeoutError):

@@ -74,7 +74,9 @@ def compile_selector(selector: Mapping[str, Any] | None) -> LabelMatcher:
 
 
 def selector_to_query(selector: Mapping[str, Any] | None) -> str:
-    """Convert a LabelSelector to a query. None becomes the empty query, since a query cannot express "nothing".
+    """Convert a LabelSelector to a label query, such as ``app=web,tier in (a,b)``.
+
+    None becomes the empty query, which matches everything, because queries have no syntax for matching nothing.
 
     Raises:
         ValueError: the selector is malformed or has an unknown operator.

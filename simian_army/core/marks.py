@@ -168,11 +168,11 @@ def _metadata_part(obj: Json, name: str) -> dict[str, Any]:
 SIGNED_FOR = "struck"
 """The key in a mark's undo data that identifies the fault's target.
 
-The target's id is needed to verify the mark's signature when the mark is found on a different object.
+A mark's signature covers the target's id, so that id is needed to verify a mark found on any other object.
 """
 
 MARKED_OBJECTS = "bearers"
-"""The undo data key that lists the objects, other than the target, that carry the fault's annotation.
+"""The key in a mark's undo data that lists the objects that the fault annotates in addition to its target.
 
 Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
 """
@@ -207,10 +207,10 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
 
 
 def is_created_for(mark: Mark, place: str) -> bool:
-    """Return True if an object's name suggests that it belongs to an object that the fault created.
+    """Return True if an object is named after a resource that the fault created, as a pod is named after its owner.
 
-    ``place`` identifies the object as ``kind/namespace/name``. For example, ``pod/shop/proxy-x7f2k`` matches if the
-    fault created an object named ``proxy`` in the ``shop`` namespace.
+    ``mark`` is the fault's record, and ``place`` identifies the object as ``kind/namespace/name``. For example,
+    ``pod/shop/proxy-x7f2k`` matches if the fault created a resource named ``proxy`` in the ``shop`` namespace.
     """
     objects = mark.undo.get(MARKED_OBJECTS)
     _, scope, name = place.split("/")

@@ -94,7 +94,7 @@ class Target(RenamedValue):
     - ``levels``: its owners and its namespace, nearest first.
     - ``facts``: extra data about the target, such as a pod's phase. A monkey lists the entries that it requires in its
       ``Needs``, and the platform adds more when it reads the full object.
-    - ``replaced``: True if a workload controller or an Auto Scaling Group replaces the target when it is destroyed.
+    - ``replaced``: True if a workload controller or an Auto Scaling group replaces the target when it is destroyed.
     """
 
     platform: str
@@ -117,7 +117,8 @@ class Target(RenamedValue):
 class Selector(RenamedValue):
     """A query for targets of one kind.
 
-    - ``scopes``: patterns for the scopes to search. ``*`` is a shell-style wildcard, and a leading ``!`` excludes.
+    - ``scopes``: patterns for the namespaces, regions or servers to search. ``*`` is a shell-style wildcard, and a
+      leading ``!`` excludes the matching names.
     - ``labels``: a Kubernetes label query; on AWS it applies to tags.
     - ``fields``: field selectors, which the server evaluates.
     - ``names``: patterns like those in ``scopes``; empty means all.
@@ -326,7 +327,10 @@ It is used for settings that are valid but may not be what the user intended.
 
 
 NOTE = "note"
-"""The key in ``Evidence.facts`` that flags a note from `simian check`, such as a missing optional section."""
+"""The key in ``Evidence.facts`` that makes `simian check` show a result as an informational note.
+
+It is used, for example, when an optional configuration section is missing.
+"""
 
 
 COMPLETED, ABORTED, BROKEN = "completed", "aborted", "broken"
@@ -349,9 +353,8 @@ class Evidence(PublicValue):
     - ``holds``: True if the target is in the expected state. ``detail`` describes what was observed.
     - ``under_way``: True if the platform is still applying the change, so the caller should check again later.
       ``holds`` may already be True, for example while a machine is shutting down.
-    - ``ending``: ``COMPLETED``, ``ABORTED``, ``BROKEN`` or empty. It has two uses. When an active fault is checked,
-      setting it makes the engine revert the fault immediately. In the result of a revert, it reports how the fault
-      ended if it was already over.
+    - ``ending``: how the fault ended (``COMPLETED``, ``ABORTED`` or ``BROKEN``), or empty. If a check of an active
+      fault sets this field, the engine reverts the fault immediately. A revert sets it if the fault was already over.
     - ``code``: a machine-readable category for ``detail``, such as ``lost-mark``.
     - ``brief``: ``detail`` without internal information, to show in results; empty if there is nothing to leave out.
     """
@@ -383,8 +386,9 @@ class Mark(PublicValue):
 class Needs(PublicValue):
     """A monkey's declaration of the faults and data that it uses.
 
-    ``faults`` lists the fault kinds that the monkey may propose. A read-only monkey instead lists the target kinds that
-    it inspects in ``kinds``. ``facts`` names the extra data that the monkey needs in ``Target.facts``.
+    - ``faults``: the fault kinds that the monkey may propose.
+    - ``kinds``: the target kinds that a read-only monkey inspects. Such a monkey sets this instead of ``faults``.
+    - ``facts``: the names of the extra data that the monkey needs in ``Target.facts``.
     """
 
     faults: tuple[str, ...] = ()

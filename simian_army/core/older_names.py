@@ -5,7 +5,7 @@ table in docs/getting-started/migrating.md that `make docs` writes. JSON output 
 rows, marks, records) keeps the old names; ``EVENT_JSON``, and ``EVENT_DATA`` in payloads.py, map them to the current
 names for `--json`.
 
-To rename something, rename it in the code and add a row here:
+To rename something, rename it in the code and add a row here. Any further steps depend on what you rename:
 
 - a command, an option, an event or a key of a configuration file: nothing else to do.
 - a field of a public value such as ``Scene``: its class must be a ``RenamedValue`` (simian_army/core/values.py). Then
@@ -52,7 +52,7 @@ EVENT_JSON: Names = {"entry": "monkey", "phase": "event"}
 """Maps the event field names that the ledger stores to their current names. ``--json`` output includes both."""
 
 STATES: Names = {"hit": "injected"}
-"""The renamed results of a game day step."""
+"""Maps the old names of game day step results to the current ones."""
 
 EXPECTATIONS: Names = {"hit": "injected", "refused": "denied"}
 """Maps the old values of a game day step's ``expect`` setting to the current ones.
@@ -146,7 +146,7 @@ ATTRIBUTES: Mapping[str, Names] = {
     "Selector": SELECTOR,
     "Target": TARGET,
 }
-"""All of the attribute tables, by type name."""
+"""For each class or protocol name, a mapping from its old attribute names to the current ones."""
 
 
 def with_older_names(port: str) -> Callable[[T], T]:

@@ -47,7 +47,7 @@ class NeedsByPlatform(Protocol):
 
 @runtime_checkable
 class HasOptionalKinds(Protocol):
-    """A read-only monkey that may inspect extra kinds of resource, depending on which kinds receive faults."""
+    """A read-only monkey that may inspect extra kinds of resource, depending on what the fleet's faults affect."""
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
         """Return the kinds of resource to inspect in addition to the monkey's usual ones.
@@ -97,7 +97,7 @@ GroupPace: TypeAlias = Callable[[Sequence[Target]], Pace | str | None]
 
 
 class Survey(Protocol):
-    """The signature of ``Surveys.survey``."""
+    """A function that reads the health of many groups in one call. See ``Surveys.survey``."""
 
     def __call__(self, targets: Sequence[Target], *, floors: bool = True) -> Mapping[str, Health]: ...
 
@@ -139,7 +139,10 @@ class _HasHealth(Protocol):
 
 
 def parts_of(platform: object) -> Parts:
-    """Return the platform's ``parts`` method, or a default that does not split the selector."""
+    """Return the platform's ``parts`` method, which splits a target selector by namespace, region or server.
+
+    If the platform has no such method, return a function that treats the whole selector as a single part.
+    """
     return platform.parts if isinstance(platform, HasParts) else lambda selector: (selector,)
 
 

@@ -1,8 +1,9 @@
 """Check that a process is connected to a fault's origin: the cluster in which the fault was injected.
 
-In any other cluster, a revert would find neither the target nor our mark, and so would appear to have succeeded. Only
-Kubernetes needs this check. An AWS target's id contains its account and region, and a toxiproxy target's id contains
-its server. Those platforms raise ``WrongPlace`` instead of looking for the target anywhere else.
+In any other cluster, a revert would find neither the target nor our mark, and so would appear to have succeeded.
+
+Only Kubernetes needs this check. On AWS and toxiproxy, a target's id says where the target is (its account and region,
+or its server), so those platforms detect a wrong connection themselves and raise ``WrongPlace``.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ class ClusterPlatform(Protocol):
         ...
 
     def identities(self) -> Sequence[Identity]:
-        """Read the cluster's uid."""
+        """Fetch the cluster's uid from the API server, and return a sequence with one ``Identity`` that holds it."""
         ...
 
     def get(self, target: Target) -> Json | None:

@@ -14,7 +14,7 @@ from simian_army.core.text import suggest
 from simian_army.core.values import PublicValue
 
 MILLISECONDS = "milliseconds"
-"""The unit of parameters that also accept a duration, such as ``300ms`` or ``1.5s``."""
+"""A value for ``Param.unit``. Parameters with this unit accept a number, or text such as ``300ms`` or ``1.5s``."""
 
 _DURATION = r"^([0-9]{1,9}) ?ms$|^([0-9]{1,6}(?:\.[0-9]{1,3})?) ?s$"
 _WORDS = {int: "whole number", float: "number", str: "string", bool: "`true` or `false`"}

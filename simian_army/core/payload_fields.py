@@ -163,7 +163,7 @@ def integer(key: str, default: int = 0, *, optional: bool = False) -> int:
 
 
 def seconds(key: str) -> float:
-    """Declare a duration in seconds."""
+    """Declare a field that holds a duration in seconds."""
     return stored(key, (int, float), 0.0)
 
 
@@ -173,7 +173,7 @@ def seconds_or_none(key: str) -> float | None:
 
 
 def time(key: str) -> datetime:
-    """Declare a time, stored in ISO 8601."""
+    """Declare a timestamp field, which is stored in ISO 8601 format."""
     return stored(key, (str,), NO_TIME, decode=datetime.fromisoformat, encode=datetime.isoformat)
 
 
@@ -183,7 +183,7 @@ def json_object(key: str) -> Json:
 
 
 def json_or_none(key: str) -> Json | None:
-    """Declare a free-form object that may be null."""
+    """Declare a field that holds an arbitrary JSON object, or None."""
     return stored(key, (*OBJECT, NoneType), None, encode=dict)
 
 

@@ -481,7 +481,10 @@ class EndData(EventData):
 
     @property
     def reports_recovery(self) -> bool:
-        """True if the event ends a one-time fault, such as an eviction, because the group recovered or was deleted."""
+        """True if the event closes a momentary fault, such as an eviction, and has the ``recovered`` field.
+
+        That field holds the recovery time, or None if the time is unknown.
+        """
         return "recovered" in self.data
 
 
@@ -621,7 +624,7 @@ class FindingData(EventData):
     - ``state``: the finding's state, if a monkey reported the finding.
     - ``awaited``: the pending run that a rollout has triggered.
     - ``case``: the details of a rollback.
-    - ``cause``: the number of a cause in the run's analysis, if a user has marked that cause's remedy as done.
+    - ``cause``: set when a user marks a remedy as done. It is the number of the matching cause in the run's analysis.
     """
 
     rule: str = text("rule")

@@ -123,7 +123,7 @@ class Plugin(Value):
                 yield name, f"{meaning} ({value})" if meaning and value else meaning or value or "not set by default"
 
     def undo_info(self) -> Mapping[str, Any]:
-        """Return how a fault is undone and which permissions it needs. Empty for other plug-ins."""
+        """Return how a fault is undone and which permissions it needs. Empty if the plug-in is not a fault."""
         if self.kind != "fault" or self.make is None:
             return {}
         options = self.options

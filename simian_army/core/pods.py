@@ -127,7 +127,7 @@ class PodListener(Protocol):
     """Receives updates about the pods of one workload. Its methods must not block."""
 
     def replace(self, pods: Sequence[PodState]) -> None:
-        """Apply a full listing of the workload's pods."""
+        """Replace the known pods with this complete list of the workload's pods."""
 
     def update(self, pod: PodState, *, is_gone: bool = False) -> None:
         """Apply a change to one pod."""

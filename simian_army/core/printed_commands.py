@@ -28,7 +28,7 @@ A process inside a cluster has no kubeconfig, so it does not know the context's 
 """
 
 CONFIG = "CONFIG"
-"""A placeholder for the configuration file."""
+"""The placeholder for the configuration file's path in printed commands, which the user must replace."""
 
 SHELL_COMMANDS = ("kubectl", "aws", "simian")
 """The programs that suggested fixes can invoke.
@@ -40,7 +40,7 @@ ENABLE_GROUP_SHIFT = (
     "autoscaling update-auto-scaling-group --region {} --auto-scaling-group-name {} "
     "--availability-zone-impairment-policy ZonalShiftEnabled=true,ImpairedZoneHealthCheckBehavior=ReplaceUnhealthy"
 )
-"""The template for the ``aws`` command that enables zonal shift on an Auto Scaling Group.
+"""The template for the ``aws`` command that enables zonal shift on an Auto Scaling group.
 
 It sets a policy under which the group continues to replace unhealthy instances during a shift.
 """

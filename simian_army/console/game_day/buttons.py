@@ -95,7 +95,7 @@ class Starter(Struct):
         return day in self._led and not self._led[day].done()
 
     def error(self, day: str) -> str:
-        """If this console ran the game day and it ended with an exception, return the message. Otherwise, return ""."""
+        """Return the message of the exception that ended a game day run by this console; empty if there is none."""
         thread = self._led.get(day)
         return str(thread.exception() or "") if thread and thread.done() else ""
 

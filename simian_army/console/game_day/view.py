@@ -112,11 +112,9 @@ def _about(starter: Starter, shown: ShownDay) -> Mapping[str, object]:
 
 
 def _recent_days(context: Context) -> list[ListedDay]:
-    """Return the most recent game days and all unfinished ones, newest first.
-
-    The order of the three ledger reads matters. In another order, a game day that starts or ends between two reads
-    could appear to have been interrupted.
-    """
+    """Return the most recent game days and all unfinished ones, newest first."""
+    # Keep the three ledger reads in this order, or a game day that starts or ends between two of them could appear to
+    # have been interrupted.
     ledger = context.ledger
     events = ledger.read({"phase": Phase.GAMEDAY}, newest_first=True)
     starts = (

@@ -66,11 +66,11 @@ class AwsPort(Protocol):
         ...
 
     def terminate(self, target: Target) -> None:
-        """Terminate an instance. If it belongs to an Auto Scaling Group, the group launches a replacement."""
+        """Terminate an instance. If it belongs to an Auto Scaling group, the group launches a replacement."""
         ...
 
     def protected(self, target: Target) -> bool:
-        """Return True if an instance has termination protection. Auto Scaling Groups ignore this protection."""
+        """Return True if an instance has termination protection. Auto Scaling groups ignore this protection."""
         ...
 
     def has_instance_store(self, target: Target, instance_type: str) -> bool:
@@ -86,17 +86,17 @@ class AwsPort(Protocol):
         ...
 
     def suspend(self, target: Target, processes: Sequence[str]) -> None:
-        """Suspend an Auto Scaling Group's processes."""
+        """Suspend scaling processes, such as ``HealthCheck``, on an Auto Scaling group."""
         ...
 
     def resume(self, target: Target, processes: Sequence[str]) -> None:
-        """Resume an Auto Scaling Group's processes. Processes that are not suspended are unaffected."""
+        """Resume scaling processes on an Auto Scaling group. Processes that are not suspended are unaffected."""
         ...
 
     def mark(self, target: Target, mark: Mark) -> None:
         """Store a fault's signed mark in the target's tags, and verify that it was written.
 
-        On an Auto Scaling Group, the tags are not propagated to the group's instances.
+        On an Auto Scaling group, the tags are not propagated to the group's instances.
 
         Raises:
             Refused: the target has another fault's mark, or the mark does not fit into tags.

@@ -283,7 +283,8 @@ class KubernetesExecPort(KubernetesPort, Protocol):
     def run(self, target: Target, container: str, argv: Sequence[str], seconds: float) -> CommandResult:
         """Run a command in one of the pod's containers, discarding its output.
 
-        The exec API identifies the pod by name, not by uid, so read the pod immediately beforehand.
+        The exec API identifies the pod by name, not by uid, so it could reach a replacement pod with the same name. To
+        guard against that, read the pod immediately before calling this method.
 
         Raises:
             Refused: the configuration does not allow running commands, or the command could not be started.

@@ -14,9 +14,9 @@ from simian_army.core.values import Value
 
 
 class Removal(Value):
-    """The result of ``remove_all`` for the toxics of one fault.
+    """The result of removing one fault's toxics from a proxy (see ``remove_all``).
 
-    - ``proxy``: the toxics' proxy as it was last read; None if the server has no proxy with that name.
+    - ``proxy``: the proxy as it was last read; None if the server has no proxy with that name.
     - ``removed``: True if any of the toxics existed beforehand.
     - ``trouble``: why the removal could not be verified; empty if it was verified.
     - ``under_way``: True if the removal is incomplete because some delete requests have not been sent yet.
