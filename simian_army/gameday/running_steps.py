@@ -59,7 +59,7 @@ class StepExecutor(Protocol):
     """Injects and reverts a step's faults, either in this process or through the running agent."""
 
     def run_step(self, step: Step, day: GameDayProgress, number: int) -> None:
-        """Record the step's start and run it. Return when all its faults are injected, or after a minute.
+        """Run a step, after recording its start. Return once all its faults are injected, or after a minute.
 
         Raises:
             SimianError: the step cannot start; nothing was injected.
@@ -82,7 +82,8 @@ class StepExecutor(Protocol):
 class RunningSteps(Struct):
     """Starts, follows and reverts a game day's steps. Methods return an `Ending` if the game day cannot continue.
 
-    - ``day`` and ``halts`` are as of the last ``refresh``, which read the ledger up to row ``_read``.
+    - ``day``, ``halts``: the game day's progress and the fleet's halts, as loaded by the last ``refresh``.
+    - ``_read``: the last ledger row that ``refresh`` has read.
     - ``is_attended``: a person can decide what to do after a halt, so a halt does not end the game day.
     - ``stopped_by``: the user to record if the game day is stopped through its ``stop`` event (as with Ctrl-C) rather
       than by a stop command. If this is empty, the stop is attributed to a shutdown.
@@ -205,7 +206,7 @@ class RunningSteps(Struct):
         return self._end(number, state or found.state, why, halted_scopes(record))
 
     def end_those_over(self) -> Ending | None:
-        """End the overlapping steps that were skipped or whose faults have ended."""
+        """End every running step that a user has skipped, or whose faults have ended."""
         for number in list(self.running):
             is_over = self.record(self.day.step(number)).over or self.day.skipped_by(number)
             if is_over and (problem := self.wait_for_end(number)):
@@ -265,7 +266,7 @@ class RunningSteps(Struct):
     def end_steady_state(self, number: int) -> Ending | None:
         """Finish measuring the steady state of step ``number``, if it is being monitored.
 
-        If the steady state did not hold, return the resulting state of the step and the reason.
+        If the steady state was violated or could not be verified, return the step's resulting state and the reason.
         """
         results = steady_state_result(self.conclude(number)) if number in self.monitors else []
         return next(((found.state, found.reason) for found in results), None)
@@ -295,7 +296,7 @@ class RunningSteps(Struct):
                 self.log.record_bad_outcome(run, fault.target, f"the steady state was violated: {self.broken}")
 
     def _runs_of(self, number: int) -> frozenset[str]:
-        """Return the run IDs of a step, or of the whole game day."""
+        """Return the run IDs of step ``number``, or of all steps if ``number`` is ``DAY``."""
         return frozenset(run for each, step in self.day.steps.items() if number in (DAY, each) for run in step.runs)
 
     def _have_faults_changed(self) -> bool:

@@ -59,10 +59,10 @@ def entry_for_request(monkeys: Monkeys, request: Json) -> ConfiguredMonkey:
 
 
 def entry_of_held_fault(monkeys: Monkeys, name: str, kind: str) -> ConfiguredMonkey | None:
-    """Return the monkey that is responsible for an active fault from a game day step or from `simian test`.
+    """Rebuild the ad hoc monkey that a game day step or `simian test` used to inject a fault that is still active.
 
-    These monkeys are not in the configuration, so they are rebuilt from the monkey ``name`` and fault ``kind`` that the
-    ledger recorded. Return None for any other monkey, including a configured one that a step ran.
+    Such a monkey is not in the configuration, so it is rebuilt from the monkey ``name`` and fault ``kind`` in the
+    ledger. Return None if the fault came from a configured monkey, even if a game day step ran that monkey.
     """
     if name == BY_COMMAND:
         return entry_for_test(monkeys.kinds)

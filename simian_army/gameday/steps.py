@@ -23,7 +23,7 @@ class Step(Value):
     - ``hold``: how long the faults stay active. None uses the monkey's own setting.
     - ``pause``: the time before the next step. With ``ask``, the next step waits for a person instead.
     - ``overlap``: start the next step while this step's faults are still active.
-    - ``lasts``: the expected duration, for display. Zero for one-time faults, and None if it equals ``hold``.
+    - ``lasts``: the expected duration, for display. Zero for momentary faults, and None if it equals ``hold``.
     - ``traffic``: send requests to the affected workloads, even if the monkey is not configured to.
     """
 
@@ -43,7 +43,7 @@ class Step(Value):
 
     @property
     def what(self) -> str:
-        """A description, such as ``node-cordon on node node-c`` or ``monkey pods on pod shop/web-1``."""
+        """A description of the step's fault (or monkey) and its target, such as ``node-cordon on node node-c``."""
         return (
             f"{f'monkey {self.monkey}' if self.monkey else self.fault} on "
             f"{self.target or 'a target that the monkey selects'}"

@@ -60,7 +60,7 @@ PROTECTS = QuorumGuard.name
 """The name of the one guard whose denials are worth demonstrating in a game day.
 
 A quorum denial shows that the workload is protected, so the fault can still be suggested, as a step that expects to be
-denied. It is not suggested if another guard, apart from ``budget``, also denies it.
+denied. This applies only if no other guard denies the fault. Budget denials and temporary denials do not count.
 """
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")
@@ -79,7 +79,7 @@ RELATED = {
 
 
 class _Subject(Value):
-    """The input for suggesting a game day: a workload, candidate steps, and its past faults and conformity findings."""
+    """The workload to suggest a game day for, with its candidate steps, past faults and conformity findings."""
 
     workload: Target
     possible: Sequence[SuggestedStep]
@@ -124,7 +124,7 @@ def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldo
 
 
 def _find_subject(monkeys: Monkeys, context: EngineContext, name: str) -> _Subject:
-    """Look up the workload for a suggested game day by name, first in Kubernetes and then in AWS."""
+    """Find the named workload, so that a game day can be suggested for it. Search Kubernetes first, and then AWS."""
     problems = []
     for platform, read in ((KUBERNETES, _on_kubernetes), (AWS, _on_aws)):
         if platform in monkeys.platforms:
@@ -202,8 +202,9 @@ def _read_surroundings(platform: Platform, workload: Target) -> WorkloadContext:
 class _Answers(Value):
     """The guards' verdicts on each candidate step, as `simian why` would report them.
 
-    Both fields are keyed by fault kind. ``answers`` applies if the step injects the fault directly. ``monkeys`` applies
-    if the step instead runs a configured monkey that has steady-state probes, where such a monkey exists.
+    A step can inject its fault directly, or run a configured monkey that injects the same kind of fault. ``answers``
+    holds the verdicts for direct injection. ``monkeys`` holds the verdicts for configured monkeys, but only for those
+    that have steady-state probes. Both are keyed by fault kind.
     """
 
     answers: Mapping[str, MonkeyAnswer]
@@ -213,7 +214,7 @@ class _Answers(Value):
     def of(
         cls, monkeys: Monkeys, context: EngineContext, workload: Target, possible: Sequence[SuggestedStep]
     ) -> _Answers:
-        """Run all guards on all steps, listing each kind of target only once."""
+        """Check every candidate step against the guards. Each kind of target is fetched from the platform only once."""
         entries = {each.step.fault: _entry(monkeys, each.step, workload.scope) for each in possible}
         measured = {name: entry for name, entry in monkeys.entries.items() if name in context.steady_states}
         report = WhyReport(context, {**measured, **entries})

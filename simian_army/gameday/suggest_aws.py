@@ -1,4 +1,4 @@
-"""Suggest game day steps for AWS resources that share a name, such as an Auto Scaling Group and its database."""
+"""Suggest game day steps for AWS resources that share a name, such as an Auto Scaling group and its database."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""List the steps that suit a workload, and write the chosen ones to a file for the user to edit and run."""
+"""List the game day steps that suit a workload, and write the chosen ones to a file for the user to edit and run."""
 
 from __future__ import annotations
 

@@ -51,10 +51,10 @@ class Waiter(Struct):
         return problem or self._lifted_halt()
 
     def _halt(self) -> Halt | None:
-        """Return the halt (emergency stop) that blocks this game day, if any.
+        """Return the halt (emergency stop) that is keeping the game day waiting, or None.
 
-        Even after a halt is lifted, it blocks the game day until a user sends the continue command. For a game day that
-        no one is supervising, return None unless it is already waiting for such a command.
+        A halt blocks the game day until it has been lifted and a user has sent the continue command. An unattended game
+        day cannot expect that command, so it waits in this way only if it is already paused.
         """
         steps, day = self.steps, self.steps.day
         if day.dry_run or not (steps.is_attended or day.held_because):
@@ -62,7 +62,7 @@ class Waiter(Struct):
         return steps.halts.in_force(day) or steps.halts.since(day.released_at)
 
     def _end_halted(self) -> Ending | None:
-        """After a halt, revert and end any overlapping steps, so that a waiting game day has no active faults."""
+        """After a halt, revert and end the steps that are still running, so that no fault is active during the wait."""
         steps = self.steps
         halted = next((step for step in steps.day.steps.values() if step.is_due and step.state == HALTED), None)
         halt = str(self._halt() or (f"step {halted.number} was halted" if halted else ""))
@@ -109,7 +109,7 @@ class Waiter(Struct):
         return f"during the pause after step {coming - 1}" if what == FOR_TIME else f"before step {coming}"
 
     def _look_around(self) -> Ending | None:
-        """Do the periodic work during a wait: read commands, and check steady states and overlapping steps."""
+        """Do the periodic checks during a wait: look for new commands, steady-state violations and finished steps."""
         steps = self.steps
         with suppress(LedgerError):  # keep waiting through a ledger outage; no step starts without the ledger
             steps.refresh()
@@ -121,8 +121,8 @@ class Waiter(Struct):
     def _lifted_halt(self) -> Ending | None:
         """End an unattended game day if a fleet-wide halt was set and then lifted during the wait.
 
-        Return the game day's final state and the reason, or None if it can continue. A halt that is still active is
-        ignored here, because the guards enforce it.
+        A game day must not resume automatically after a halt. Return the game day's final state and the reason, or None
+        if it can continue. A halt that is still active is ignored here, because the guards enforce it.
         """
         steps, day = self.steps, self.steps.day
         halt = steps.halts.since(max(day.led_since, day.released_at))

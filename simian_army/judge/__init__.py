@@ -1,5 +1,5 @@
-"""The canary judge, which detects harm from a fault or release by comparing affected and unaffected replicas.
+"""The canary judge, which detects harm from a fault or release by comparing two groups of replicas.
 
-These are the affected group and the control (``unaffected``) group. Only the ``metrics`` subpackage reads data from
-servers.
+The affected group receives the fault or runs the new release. The control group, called ``unaffected`` in the code,
+does not. Only the ``metrics`` subpackage reads data from servers.
 """

@@ -31,8 +31,9 @@ class Baseline(Value):
     """A metric's normal behaviour, measured before the fault on both the affected and unaffected pods or instances.
 
     - ``typical``: the median difference between the two groups.
+    - ``length``: how many consecutive samples of that difference must be averaged to get one statistically independent
+      sample.
     - ``usual``, ``worst``: the median and the worst value in the unaffected group.
-    - ``length``: how many consecutive differences must be averaged to get one statistically independent sample.
     - ``usual_length``: like ``length``, but for the unaffected group's own values.
     - ``problem``: why the two groups cannot be compared on this metric; empty if they can.
     - ``is_missing``: True if that problem is a lack of data.

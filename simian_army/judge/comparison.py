@@ -77,7 +77,7 @@ class ComparisonSettings(Value):
         return "" if answer.sample.fine else answer.detail
 
     def __call__(self) -> RunComparison:
-        """Return a judge for a new run."""
+        """Create the comparison for a new run."""
         reader = SampleReader(self.source, self.every)
         return RunComparison(self, reader, History(self.every), Judge(self.metrics, self.rules))
 
@@ -85,9 +85,10 @@ class ComparisonSettings(Value):
 class RunComparison(Struct):
     """Compares affected pods or instances with unaffected ones before, during and after a run's faults.
 
-    - ``affected``: the names of the pods or instances that each fault affects, by target ID. ``group``: the names of
-      all pods or instances in the targets' groups.
-    - ``until``: when the fault ended, as Unix time. ``resumed``: the start of the first sample after the fault.
+    - ``affected``: the names of the pods or instances that each fault affects, by target ID.
+    - ``group``: the names of all pods or instances in the targets' groups.
+    - ``until``: when the fault ended, as Unix time.
+    - ``resumed``: the start of the first sample after the fault.
     - ``fine``, ``detail``, ``score``: whether the latest check passed (None if unknown), its message and its score.
     """
 

@@ -32,9 +32,10 @@ CAUTION = 2.0
 """How many standard errors to add to a metric's estimated autocorrelation, in case the estimate is too low."""
 
 ENDED, ENDED_SHARE = 4, 0.05
-"""A series is considered to have ended if at least this number and this fraction of its last samples are missing.
+"""How long a gap at the end of a series must be to show that the affected group has stopped reporting data.
 
-A shorter gap may only mean that the data is delayed.
+The gap must cover at least ``ENDED`` samples, and at least the fraction ``ENDED_SHARE`` of the series. A shorter gap
+may only mean that the data is delayed.
 """
 
 Pairs: TypeAlias = Sequence[tuple[float, float]]
@@ -88,9 +89,10 @@ def conclude_metric(
 
 
 def _describe_idle(metric: Metric, affected: Series, unaffected: Series, present: int) -> str:
-    """Return why a decrease in the metric cannot be detected, or an empty string.
+    """Return a message if the metric is almost always 0 in both groups, so that a decrease cannot be detected.
 
-    A decrease cannot be detected if lower values are worse and the metric is almost always 0 in both groups.
+    This matters only for a metric, such as throughput, that regresses by falling and has a percentage threshold. Return
+    an empty string if there is no problem.
     """
     busy = sum(bool(a or u) for a, u in zip(affected, unaffected, strict=True) if is_number(a) and is_number(u))
     if metric.worse == "higher" or metric.absolute is not None or busy >= min(FEWEST, present):
@@ -99,9 +101,9 @@ def _describe_idle(metric: Metric, affected: Series, unaffected: Series, present
 
 
 def _describe_end(affected: Series, unaffected: Series) -> str:
-    """Return a message if the affected pods or instances stopped reporting data while the others continued.
+    """Check whether the affected group stopped reporting data while the control group continued, as after a crash.
 
-    This happens after a crash, for example. In any other case, return an empty string.
+    Return a message if so, and an empty string if not.
     """
     silent = next(number for number, value in enumerate(reversed(affected)) if is_number(value))
     if sum(map(is_number, unaffected[len(affected) - silent :])) < max(ENDED, ENDED_SHARE * len(affected)):

@@ -1,8 +1,8 @@
 """Detect a regression that affects only part of an analysis, because it starts late or comes in bursts.
 
-A test over all samples dilutes such a regression, and mistakes the step in the data for autocorrelation. This module
-finds the worst run of samples (Page's CUSUM) and compares it with the noise of the other samples. Its constants are
-calibrated by simulation: run ``python -m benchmarks.rollouts`` after changing them.
+A test over all samples dilutes such a regression, and mistakes the sudden change in level for autocorrelation. This
+module finds the worst run of samples (Page's CUSUM) and compares it with the noise of the other samples. Its constants
+are calibrated by simulation: run ``python -m benchmarks.rollouts`` after changing them.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from statistics import NormalDist, fmean, quantiles
 from simian_army.judge.differences import FURTHEST
 
 MIN_SAMPLES = 6
-"""The minimum number of samples in an episode.
+"""The minimum number of samples in a temporary regression (an episode).
 
 This rules out a single spike, which spans four samples if ``rate(...[1m])`` is sampled every 15 s.
 """
@@ -44,15 +44,16 @@ The prior is combined with the measured samples, so that noise is not underestim
 """
 
 SAMPLES_PER_INDEPENDENT = 9
-"""How many samples of an episode count as one independent sample.
+"""How many consecutive samples of a temporary regression (an episode) count as one independent sample.
 
-This assumes an autocorrelation of 0.8, because an episode is too short to measure it.
+An episode is too short for its autocorrelation to be measured, so this value assumes an autocorrelation of 0.8.
 """
 
 CANDIDATES = 100
-"""The Bonferroni correction factor for searching many time ranges for a regression.
+"""The number of independent time ranges that a search for a regression is assumed to test.
 
-Two hours of samples contain roughly this many independent ranges.
+Testing many ranges makes a false positive more likely, so the significance level is divided by this number (Bonferroni
+correction). Two hours of samples contain roughly this many independent ranges.
 """
 
 
@@ -75,7 +76,10 @@ def find_episode(differences: Sequence[float], margin: float, threshold: float) 
 
 
 def _worst_run(values: Sequence[float]) -> slice:
-    """Return the slice of ``values`` with the largest sum, after subtracting ``REFERENCE`` from each value."""
+    """Return the range of consecutive samples that shows the worst regression.
+
+    ``values`` are in multiples of the metric's threshold. The worst range has the largest sum of ``value - REFERENCE``.
+    """
     worst, largest, start, total = slice(0, 0), 0.0, 0, 0.0
     for end, value in enumerate(values, 1):
         total += value - REFERENCE

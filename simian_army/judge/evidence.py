@@ -1,9 +1,10 @@
 """Sequential tests for a regression. Unlike ordinary tests, they stay valid when checked after every sample.
 
-Repeating an ordinary test after each sample inflates its false-positive rate. An E-value avoids that. Each sample is
-treated as a bet on a coin toss: does the difference between the groups exceed the margin or not? If it does so with a
-probability of at most 1/2, the chance that the E-value ever reaches 20 is at most 1 in 20, however often the E-value is
-checked (Ville's inequality).
+Repeating an ordinary test after each sample inflates its false-positive rate. These tests avoid that by measuring the
+evidence as an E-value, which grows like the winnings from a series of bets. Each sample is a bet that the difference
+between the affected and control groups exceeds the metric's threshold (the margin). If that happens with a probability
+of at most 1/2, the chance that the E-value ever reaches 20 is at most 1 in 20, however often the E-value is checked
+(Ville's inequality).
 """
 
 from __future__ import annotations
@@ -19,9 +20,10 @@ from simian_army.judge.model import Metric
 
 @lru_cache(maxsize=65536)
 def evidence(samples: int, worse: int) -> float:
-    """Return the E-value when ``worse`` out of ``samples`` samples exceed the margin.
+    """Return the evidence of a regression (an E-value), given that ``worse`` of the samples exceed the margin.
 
-    The null hypothesis is that a sample exceeds the margin with a probability of at most 1/2.
+    The margin is the largest difference that the metric allows. The null hypothesis is that a sample exceeds the margin
+    with a probability of at most 1/2.
 
     For n samples of which s are worse, this is the sum of C(n+1, i) for i from 0 to s, divided by (n+1) C(n, s): the
     likelihood ratio, averaged over all probabilities above 1/2.
@@ -35,7 +37,7 @@ def evidence(samples: int, worse: int) -> float:
 
 
 def samples_needed(threshold: float) -> int:
-    """Return how many consecutive samples must exceed the margin to reach this E-value."""
+    """Return the smallest number of samples with which the evidence of a regression can reach ``threshold``."""
     return next(n for n in count(1) if evidence(n, n) >= threshold)
 
 

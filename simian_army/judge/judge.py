@@ -1,7 +1,8 @@
-"""Compare affected pods or instances with unaffected ones, sample by sample.
+"""Compare the pods or instances that a fault affects with an unaffected control group, sample by sample.
 
-Each sample has two values per metric, in the order of the metrics: one for the affected group and one for the others.
-Both groups are measured at the same time, so common factors such as load cancel out. None or NaN means no data::
+Each sample consists of two lists, one for the affected group and one for the control group, with one value per metric
+in the order of the metrics. Both groups are measured at the same time, so common factors such as load cancel out. None
+or NaN means no data::
 
     judge = Judge([Metric("latency", role="guard"), Metric("errors", absolute=0.005)])
     if not judge.check_before(affected_before, unaffected_before):   # one series per metric
@@ -143,7 +144,7 @@ class Judge:
         return max(len(self._recoveries or self._deciding), 1) / self.rules.false_stops
 
     def evidence(self) -> list[float]:
-        """Return the evidence of harm so far for each metric, as an E-value: the larger, the stronger the evidence.
+        """Return the evidence of harm so far for each metric, as an E-value. Larger values mean stronger evidence.
 
         The fault is stopped when a metric with the role ``guard`` reaches ``threshold``.
         """
@@ -187,8 +188,9 @@ def judge_series(
 ) -> Judgement:
     """Compare complete series, one per metric, such as those from files or from a past period.
 
-    ``before`` holds the affected and the unaffected series from before the fault or release. All series of a period
-    have the same length. Gaps do not stop the comparison, but a metric that has too many gaps is treated as missing.
+    The series in ``affected`` and ``unaffected`` must all have the same length. ``before`` holds the two groups' series
+    from before the fault or release, which must also be equal to each other in length. Gaps do not stop the comparison,
+    but a metric that has too many gaps is treated as missing.
     """
     samples = max(map(len, affected), default=0)
     judge = Judge(metrics, replace(rules or Rules(), planned=samples, gap=sys.maxsize))

@@ -1,8 +1,8 @@
 """The rules of Kayenta's NetflixACAJudge, for users who migrate from Spinnaker and want the same results.
 
-Kayenta compares two unpaired samples and ignores when each value was measured, so it needs more samples than this
-project's judge, and must not be run repeatedly during a fault. Our confidence limits are exact, while Kayenta's have an
-error of 0.0001. The rules are those of spinnaker/kayenta, Apache License 2.0, at commit a69573be.
+Kayenta compares two unpaired samples and ignores the values' timestamps, so it needs more samples than this project's
+judge, and must not be run repeatedly during a fault. Our confidence limits are exact, while Kayenta's have an error of
+0.0001. The rules are those of spinnaker/kayenta, Apache License 2.0, at commit a69573be.
 """
 
 from __future__ import annotations

@@ -167,8 +167,9 @@ class Judgement(Value):
 
     A comparison during a fault has further fields, so that a report can plot it:
 
-    - ``start``: the Unix time of each metric's first measurement. ``every``: the seconds between measurements, which
-      cover the time before, during and after the fault.
+    - ``start``: the Unix time of each metric's first measurement. Measurements cover the time before, during and after
+      the fault.
+    - ``every``: the seconds between measurements.
     - ``threshold``: the fault is stopped when the ``evidence`` of a metric with the role ``guard`` reaches this value.
     - ``omitted``: the number of metrics left out of ``metrics``, because they passed or others were worse.
     - ``recovered``: how many seconds the affected pods or instances took to return to their baseline; None if they did

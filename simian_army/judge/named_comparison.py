@@ -109,7 +109,7 @@ class NamedComparison(Value):
     def _judge_attempt(self, samples: _Samples, running: Sequence[bool], start: float) -> tuple[float, Compared]:
         """Judge the current rollout attempt, and return the attempt's start time and the result.
 
-        If a release failed, briefly disappeared and then came back, its return counts as the start of a new attempt.
+        If the new release failed, stopped running briefly and then started again, the restart begins a new attempt.
         """
         compared, buckets = self._judge(samples, start), samples.buckets
         old_running = self._running(samples.old, buckets.count)
@@ -154,8 +154,8 @@ class NamedComparison(Value):
         """Return, for each sample, whether the release was running.
 
         Any non-zero value proves that it was. A zero does not, because it could come from a fallback such as
-        ``or vector(0)``. A sample with nothing but zeros therefore counts only if every query in ``_witnesses``
-        returned data.
+        ``or vector(0)``. A sample with nothing but zeros therefore counts only if it has data from every query that
+        reliably shows whether the release is running (see ``_witnesses``).
         """
         witnesses = [found[number] for number in self._witnesses()]
 

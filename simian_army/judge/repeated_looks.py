@@ -2,8 +2,8 @@
 
 A confidence interval that is checked once is right 99 times out of 100, but repeated checks inflate the false-positive
 rate. Each metric is therefore judged by an E-value, a measure of evidence that stays valid however often it is checked.
-For example, it reaches 100 by chance in at most 1 of 100 releases. The E-value is the t-statistic mixed over effect
-sizes (Lai 1976; one-sided as in Wang and Ramdas 2024).
+For example, a metric that has not regressed has at most a 1 in 100 chance of ever reaching an E-value of 100. The
+E-value is the t-statistic mixed over effect sizes (Lai 1976; one-sided as in Wang and Ramdas 2024).
 
 A regression that affects only some of the samples is detected by ``episodes.py``.
 

@@ -98,7 +98,7 @@ class FaultHistory(Struct):
         self.last = last
 
     def forget(self, before: datetime) -> None:
-        """Remove faults from the cache if they have ended and began before ``before``.
+        """Evict finished faults from the cache if they began earlier than ``before``.
 
         Do nothing unless the cache is large and at least half of it would be removed.
         """

@@ -1,8 +1,9 @@
 """Maintain the derived tables of active faults and outcomes, so that queries need not read every event.
 
 A fault has a row in ``open_faults`` from its INTENDED event until the event that ends it. The outcomes table, named
-``lines``, lists the faults that have not been judged yet, and the groups that were stopped because a fault had a failed
-outcome. A blocked group receives no faults until the run is analysed with `simian analyse`.
+``lines``, lists the faults that have not been judged yet, and those that had a failed outcome. A failed outcome blocks
+the target's group, such as a Deployment. A blocked group receives no faults until the run is analysed with
+`simian analyse`.
 """
 
 from __future__ import annotations
@@ -161,16 +162,19 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 
 
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
-    """Return a ledger row number after which the monkey named ``entry`` has had no failed outcomes.
+    """Return an upper bound on the row number of the last failed outcome of the monkey named ``entry``; 0 if none.
 
-    The result is 0 if the monkey has never had one. Otherwise, it may be later than the row of the last failure.
-    `simian analyse` removes a failure from the outcomes table, and the row of that analysis is then used instead.
+    The exact row is not always known, because `simian analyse` removes a failure from the outcomes table. The row of
+    the analysis, which always comes after the failure, is then used instead.
     """
     return max(connection.value(query, entry=entry) or 0 for query in (_LAST_STOP, _LAST_ANALYSIS))
 
 
 def replay_stopped_groups(rows: OutcomeRows, row: Row) -> None:
-    """Update the outcome ``rows`` for one event row. A row that is unreadable because of tampering is skipped."""
+    """Apply the event in ``row`` to ``rows``, an in-memory copy of the outcomes table.
+
+    An event that is unreadable because of tampering is skipped.
+    """
     if row["phase"] in RELEVANT_PHASES:
         with suppress(LedgerError):
             follow_step(rows, step_of(from_row(row)))

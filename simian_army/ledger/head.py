@@ -60,7 +60,8 @@ class HeadFile:
     def create(self, head: Head) -> None:
         """Create the head file, unless it already exists.
 
-        As an exception, the file of an empty ledger is rewritten, because the fleet key that signs it may have changed.
+        An existing file is rewritten only if the ledger is still empty, because the fleet key that signs the file may
+        have changed.
 
         Raises:
             LedgerError: the file cannot be written.

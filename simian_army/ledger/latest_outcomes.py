@@ -66,10 +66,10 @@ def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tupl
     """Yield the latest JUDGED event for each combination of group, fault kind, outcome and cluster, oldest first.
 
     Each event is paired with data from the fault's INTENDED event: which workloads were tested, and where. Groups that
-    a fault affected indirectly are included. Dry runs, and outcomes that belong to no fault, are not. Some older events
-    may be yielded too, so callers must let later events override earlier ones.
+    a fault affected indirectly are included. Dry runs, and outcomes that belong to no fault, are left out. Some older
+    events may be yielded too, so callers must let later events override earlier ones.
 
-    ``embedded`` selects events from embedded platforms, such as the demo's, instead of real ones.
+    If ``embedded`` is True, yield events from the built-in demo servers instead of from real platforms.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -82,8 +82,8 @@ def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tupl
 def find_latest_tests(database: Database, *, embedded: bool) -> Iterator[AuditEvent]:
     """Yield the latest TESTED event for each combination of workload, cluster, test and finding, oldest first.
 
-    These events are enough to work out the current test results and open weaknesses. ``embedded`` selects events from
-    embedded platforms, such as the demo's, instead of real ones.
+    These events are enough to work out the current test results and open weaknesses. If ``embedded`` is True, yield
+    events from the built-in demo servers instead of from real platforms.
 
     Raises:
         LedgerError: the ledger cannot be read.

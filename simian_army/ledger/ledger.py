@@ -215,7 +215,7 @@ class SqlLedger(Struct):
         return [(from_row(row), Phase(row["latest"])) for row in rows]
 
     def stopped_groups(self) -> Collection[str]:
-        """Return the groups, such as Deployments, that are excluded from faults until a failed run is analysed.
+        """Return the blocked groups, such as Deployments, which receive no faults until a failed run is analysed.
 
         The oldest ledger format does not track this, so the result is empty for such a ledger.
         """
@@ -318,9 +318,9 @@ class SqlLedger(Struct):
         return [from_row(row) for row in rows]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a ledger row number after which the monkey named ``entry`` has had no failed outcomes.
+        """Return an upper bound on the row number of the last failed outcome of the monkey named ``entry``.
 
-        This may be later than the row of the last failure. It is 0 if the monkey has never had one.
+        Return 0 if the monkey has never had a failed outcome.
         """
         with self.database.read() as connection:
             return find_last_bad_outcome(connection, entry)
@@ -359,9 +359,9 @@ class SqlLedger(Struct):
     def start_of_runs(self, since: datetime) -> int:
         """Find the ledger row to start reading from, in order to cover all runs that were active at or after ``since``.
 
-        Return the number of the last row that can be skipped. It may be well before ``since``, because a run may have
-        started earlier. If there are very many events after ``since``, return 0, because reading the whole ledger is
-        then faster than searching for the right row.
+        Return the number of the last row that can be skipped. That row may be much older than ``since``, because a run
+        may have started earlier. If there are very many events after ``since``, return 0, because reading the whole
+        ledger is then faster than searching for the right row.
         """
         first, newest = self.first_seq(since), self.last_seq()
         if not first or newest - first > _SEARCHED_AT_ONCE:

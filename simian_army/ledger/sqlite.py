@@ -124,7 +124,7 @@ def _database_file(url: DatabaseUrl) -> Path:
 
 
 def _keep_private(file: Path) -> None:
-    """Create the file with owner-only access, because it stores the values that faults replace, such as passwords.
+    """Create the ledger file with owner-only access, because the data for reverting a fault may include passwords.
 
     Version 0.1.0 made the file world-readable, so access for other users is removed from an existing file. Group
     permissions are left alone. SQLite gives its side files the same mode.

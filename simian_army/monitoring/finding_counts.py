@@ -34,7 +34,11 @@ class FindingCounts(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def handle(self, event: AuditEvent) -> None:
-        """Process one event. Single-target runs are ignored, because they reveal nothing about other targets."""
+        """Update the counts from a ledger event.
+
+        Each run replaces the findings of its monkey's previous run. A run on a single target is ignored, because it
+        reveals nothing about the other targets.
+        """
         with self._lock:
             if event.phase is Phase.FIRED and not RunData.of(event).is_single:
                 self._runs[event.entry], self._found[event.entry] = event.run, {}

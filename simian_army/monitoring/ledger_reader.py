@@ -24,8 +24,8 @@ class LedgerReader(Struct):
     """Polls the ledger and passes the results to callbacks.
 
     Args:
-        on_attempts: called on each read with the active faults, plus any failed faults that must be analysed before
-            their workload can be targeted again.
+        on_attempts: called on each read with the active faults, plus any faults whose failed outcome must be analysed
+            before their workload can be targeted again.
         on_event: called with each new event while this agent is the leader, including events that this process wrote.
         is_leader: returns whether this agent is the leader.
         head_log: logs the ledger's newest row; None outside an agent.

@@ -47,7 +47,7 @@ NEVER_OF_A_FAULT = frozenset(
         Phase.COMPARED,
     }
 )
-"""The ledger event types (phases) that are not about a particular fault, such as a halt.
+"""The ledger event types (phases), such as HALTED, that are never about a particular fault.
 
 Their counters are initialized only once per monkey, instead of once for each fault kind as well.
 """

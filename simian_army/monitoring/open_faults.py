@@ -1,7 +1,7 @@
 """Track faults for the Prometheus metrics.
 
 This module counts active faults, faults whose revert failed, and groups in which a failed run blocks further faults. It
-also measures how long each fault takes to inject, stays in place, and takes to revert.
+also times the three stages of each fault: its injection, the time for which it is held, and its revert.
 
 Events update the counts immediately. The counts are also reloaded from the ledger every two seconds, so that they
 include the faults of other processes.
@@ -44,8 +44,8 @@ FaultKey: TypeAlias = tuple[str, str]
 class FaultLabels(NamedTuple):
     """The metric labels of a fault: its kind, and the namespace and workload that it affects.
 
-    ``namespace`` is the target's scope: account and region on AWS, empty for a node. ``workload`` is the name of its
-    group, such as a Deployment or an Auto Scaling Group; a target without a group uses its own name.
+    On AWS, ``namespace`` holds the account and region, and for a node it is empty. ``workload`` is the name of the
+    target's group, such as a Deployment or an Auto Scaling group, or the target's own name if it has no group.
     """
 
     fault: str
@@ -134,7 +134,7 @@ class OpenFaultCounts(Struct):
             return sum(fault.stuck for fault in self._open.values())
 
     def stopped_groups(self) -> int:
-        """Return how many groups, such as Deployments, have faults paused because a failed run awaits analysis."""
+        """Return how many groups, such as Deployments, are blocked from new faults until a failed run is analysed."""
         with self._lock:
             return len(set(self._stopped_groups.values()))
 

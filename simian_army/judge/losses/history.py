@@ -26,7 +26,7 @@ This is enough for 50 comparisons of 2,000 metrics each, which take about 10 MB.
 """
 
 FEWEST_ENTRIES = 10
-"""The minimum number of comparisons to keep, even if together they exceed ``MOST_CHANGES``."""
+"""The minimum number of comparisons to keep, even if the history then exceeds its size limit, ``MOST_CHANGES``."""
 
 
 class Change(Value, array_like=True):
@@ -108,7 +108,10 @@ class Chain(Value):
 
 
 def kept_entries(newest_first: Iterable[Entry]) -> tuple[Entry, ...]:
-    """Return the entries to keep, oldest first: the newest one for each pair of releases, within the storage limits."""
+    """Return the comparisons to keep in the history, oldest first.
+
+    Only the newest comparison of each pair of releases is kept. If the history is too large, the oldest are dropped.
+    """
     kept: dict[tuple[str, str], Entry] = {}
     changes = 0
     for entry in newest_first:

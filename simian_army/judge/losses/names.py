@@ -91,8 +91,8 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
 def find_good(name: str, groups: tuple[str, str], names: Names, history: History) -> str:
     """Return the stored name of the release that the user wants to mark as good.
 
-    ``name`` may be a full or shortened release name, or one of the two values being compared (``groups``), such as
-    ``canary``.
+    ``name`` may be a full or shortened release name. It may also be one of ``groups``, the values that select the new
+    and the old release's metrics, such as ``("canary", "stable")``.
 
     Raises:
         UsageError: there is no such release.
@@ -117,7 +117,7 @@ def _in_full(name: str, known: Sequence[str]) -> str:
 
 
 def _roles(groups: tuple[str, str]) -> tuple[bool, bool]:
-    """Return two booleans that show whether each name is a role, such as ``canary``, rather than a specific release.
+    """Return, for each of the two names, whether it is a rollout role such as ``canary`` rather than a release name.
 
     A plain name such as ``web`` also counts as a role if it is compared with ``web-primary``.
     """
@@ -127,9 +127,10 @@ def _roles(groups: tuple[str, str]) -> tuple[bool, bool]:
 
 
 def _numbered(history: History, replaced: Entry | None) -> str:
-    """Generate a name for an unnamed release, such as ``release-3``.
+    """Generate the next name in the sequence ``release-1``, ``release-2`` and so on, for a release that has no name.
 
-    If the release takes the place of the entry ``replaced``, and that entry has a generated name, reuse that name.
+    ``replaced`` is an earlier comparison that the current one supersedes, as when a failed rollout is retried. If the
+    new release in that comparison had a generated name, that name is reused.
     """
     if replaced and _NUMBERED.fullmatch(replaced.new):
         return replaced.new

@@ -1,7 +1,7 @@
 """Compute each metric's cumulative regression (loss) since the baseline release, and its effect on the verdict.
 
 Absolute changes are summed. Ratios multiply, so their logarithms are summed. Each comparison has an independent error,
-so the distances to the interval limits are added in quadrature.
+so the margins of error are combined as the square root of the sum of their squares.
 """
 
 from __future__ import annotations
@@ -76,8 +76,8 @@ class Losses(Value):
     - ``is_good``: True if the baseline was marked as good, and False if it is just the oldest known predecessor.
     - ``releases``: the releases after the baseline, up to the new one. If the new release is itself the baseline,
       ``metrics`` is empty.
-    - ``metrics``: the change in each metric, worst first. ``notes``: caveats for the reader, such as a gap in the
-      history.
+    - ``metrics``: the change in each metric, worst first.
+    - ``notes``: caveats for the reader, such as a gap in the history.
     """
 
     new: str
@@ -180,7 +180,8 @@ def _notes(chain: Chain, losses: Sequence[Loss]) -> Iterator[str]:
 def _rank(metric: Metric, loss: Loss) -> tuple[bool, int, float]:
     """Return a sort key that puts the metric with the worst cumulative regression first.
 
-    Metrics whose cumulative change is unknown come last, because they have no trend line.
+    The first metrics in this order get a trend line. Metrics whose cumulative change is unknown come last, because
+    there is nothing to plot.
     """
     return loss.difference is None, WORST_FIRST.index(loss.status), -times_allowed(metric, loss.difference)
 

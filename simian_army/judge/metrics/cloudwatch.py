@@ -73,8 +73,8 @@ class CloudWatchMetrics(Value):
     def _client(self, scope: str) -> RegionClient:
         """Return the client for the AWS region to read metrics from.
 
-        Use the region of the fault's target (``scope``) if ``regions`` includes it. Otherwise, as for a target outside
-        AWS, ``regions`` must match exactly one region.
+        Prefer the region of the fault's target (``scope``). If the ``regions`` setting does not include that region, or
+        the target is not on AWS, the setting must match exactly one region, which is used instead.
         """
         wanted = Scopes((self.regions,))
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]

@@ -54,7 +54,7 @@ def fill_members(query: Query, members: Members) -> str:
     """Return the query text with its placeholders filled in.
 
     ``$members`` becomes a regular expression that matches the given pod or instance names, and ``$namespace`` becomes
-    their scope.
+    their namespace (``members.scope``).
     """
 
     def put(part: Placeholder, name: str) -> str:

@@ -14,7 +14,7 @@ from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series
 
 RETRIES = 2
-"""A failed query is retried until this many samples are overdue. Those samples are then recorded as missing."""
+"""Once a failing query is this many samples behind, those samples are recorded as missing instead of being retried."""
 
 Sample: TypeAlias = tuple[float, Series, Series]
 """One sample of all metrics, as ``(Unix start time, affected, unaffected)``.
@@ -59,7 +59,8 @@ class MetricSource(Protocol):
 class SampleReader(Struct):
     """Reads metric samples from a server during one run. ``every`` is the sampling interval, in seconds.
 
-    - ``next``: the Unix time at which the next sample starts. ``pairs``: the series to compare, one pair per metric.
+    - ``next``: the Unix time at which the next sample starts.
+    - ``pairs``: the series to compare, one pair per metric.
     - ``problem``: why the last query failed; empty if it succeeded.
     """
 

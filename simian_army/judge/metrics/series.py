@@ -105,7 +105,8 @@ def pairs(
 ) -> list[Pair]:
     """Match up the time series of the affected and the unaffected group, and return the pairs to compare.
 
-    Each argument has one item per query: its name, its results for each group, and its PromQL text.
+    Each argument has one item per query: ``names`` holds the query names, ``affected`` and ``unaffected`` hold the
+    results, and ``queries`` holds the PromQL.
 
     Raises:
         UsageError: the series of a query have no labels in common, or there are too many series.

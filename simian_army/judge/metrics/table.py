@@ -44,7 +44,7 @@ class Sample(NamedTuple):
 
 
 class Table(Value):
-    """A parsed metrics file. ``metrics`` holds each metric's samples, and ``ignored`` names skipped text columns."""
+    """A parsed metrics file: the samples of each metric, and the names of the text columns that were ignored."""
 
     metrics: Mapping[str, Sequence[Sample]]
     ignored: Sequence[str] = ()

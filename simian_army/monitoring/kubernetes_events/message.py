@@ -64,7 +64,7 @@ class _News(Value):
         return max(len(self.intents), self.record.fired.wanted) > MOST_TARGETS
 
     def about_target(self, event: AuditEvent) -> Iterator[ObjectEvent]:
-        """Create the Events for the target and for the workloads that it affects."""
+        """Create an Event for the fault's target, and one for each workload that the fault affects."""
         for about in (self._target(event.target), *self._workloads(event.target)):
             yield self._event(event, about, [self.record.faults[event.target]], event.target)
 
@@ -145,6 +145,6 @@ def _repair(stuck: AuditEvent, target: ObjectReference) -> tuple[str, str]:
 
 
 def _cut(text: str, size: int) -> str:
-    """Truncate a text to at most this many bytes of UTF-8."""
+    """Truncate the text to at most ``size`` bytes of UTF-8."""
     # errors="ignore" drops a multi-byte character that the cut has split.
     return text.encode()[: max(0, size)].decode(errors="ignore")

@@ -1,4 +1,4 @@
-"""Write Events about faults from a background thread, so that they never delay an injection or a revert."""
+"""Write Kubernetes Events about faults. A background thread does this, so that no injection or revert is delayed."""
 
 from __future__ import annotations
 

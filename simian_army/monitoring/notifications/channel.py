@@ -1,4 +1,4 @@
-"""Deliver notifications about events from background threads, so that the agent never waits for a notifier."""
+"""Deliver notifications in background threads, so that the agent never waits for a notifier."""
 
 from __future__ import annotations
 

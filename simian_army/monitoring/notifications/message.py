@@ -1,6 +1,7 @@
 """Compose the text of a notification: what happened to which target, and what to do next.
 
-Tenants control names, labels and annotations, so chat and mail clients must not render these values as markup or links.
+Names, labels and annotations come from tenants and are untrusted. They are sanitised, so that chat and mail clients do
+not render them as markup or links.
 """
 
 from __future__ import annotations

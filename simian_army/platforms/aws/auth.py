@@ -68,7 +68,7 @@ class CallerIdentity(Value):
 class Login:
     """An authenticated session for one AWS account.
 
-    The credentials must belong to the account ``expected``. If that is empty, they may belong to any configured
+    If ``expected`` is set, the credentials must belong to that account. If not, they may belong to any configured
     account, or to any account at all if none are configured. For an assumed role, ``root`` is the login that assumes
     it. ``load_session`` reloads the credentials.
 

@@ -27,7 +27,7 @@ Found: TypeAlias = tuple[Target, Json]
 """A target and its description from the AWS API. The description is empty if it was not fetched."""
 
 _GATEWAYS = ("natgateway", "transitgateway", "gatewayloadbalancer", "gatewayloadbalancerendpoint", "vpcendpoint")
-"""The network interface types that may carry traffic for other subnets, such as NAT gateways.
+"""The network interface types, such as NAT gateways, that may carry traffic for other subnets.
 
 They are listed in lower case and without underscores, because AWS does not spell them consistently.
 """
@@ -265,7 +265,7 @@ class _Reach(Value):
 
 
 def _as_terminated(instance: Target) -> Target:
-    """Return a copy of the instance that is flagged as terminated.
+    """Return a copy of the instance, flagged as terminated.
 
     The copy's ``group`` is cleared, so that guards no longer count the instance as part of its group.
     """
