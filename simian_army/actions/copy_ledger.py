@@ -33,7 +33,7 @@ class EarlierLedger(Value):
 
 @contextmanager
 def open_earlier(loaded: LoadedConfig, url: str) -> Iterator[EarlierLedger]:
-    """Open the ledger given by ``--from``, which has the same format as the `ledger` setting.
+    """Open the ledger to copy from. ``url`` is the value of ``--from``, in the same format as the `ledger` setting.
 
     Raises:
         UsageError: the ledger does not exist, cannot be read, or is the current ledger.

@@ -110,7 +110,7 @@ def resume_fleet(halts: HaltReader, reason: str) -> Resumed:
 
 
 def _fleet_halts(answer: SourceAnswer) -> list[Halt]:
-    """Return the fleet-wide halts in one source."""
+    """Return the fleet-wide halts that were read from one source, such as the ledger or the halt file."""
     return [found for found in answer.halts if not found.scope]
 
 

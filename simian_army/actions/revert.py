@@ -106,7 +106,7 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
 
 
 def also_reverted(event: AuditEvent) -> str:
-    """Return a message saying that another run's orphaned fault was also reverted."""
+    """Return a message saying that a fault from another run was reverted too, because no process was managing it."""
     return f"also reverted: {target_name(event)} (run {event.run}), because that fault was orphaned"
 
 

@@ -38,8 +38,6 @@ def still_open(fault: Fault, run: str, reason: str) -> str:
 def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
     """Describe each fault that the agent could not revert because it is in another cluster, account or server.
 
-    Such a fault was injected in a different cluster, account or server.
-
     An empty ``run`` means all runs.
 
     Raises:
@@ -56,10 +54,12 @@ def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
 
 
 def held_elsewhere(loaded: LoadedConfig) -> list[str]:
-    """Return a message for each active fault that was injected in a cluster, account or server we are not connected to.
+    """Describe each active fault that is out of reach because it is in another cluster, account or server.
 
-    If an agent is running, report the faults that the agent cannot reach instead, since it performs the reverts. If the
-    ledger or the platforms are unavailable, return an empty list, because `simian halt` must work without them.
+    A running agent performs the reverts, so the faults reported are those that the agent could not reach. Without an
+    agent, they are those that this process cannot reach.
+
+    Return an empty list if the ledger or the platforms are unavailable, because `simian halt` must work without them.
     """
     with suppress(SimianError), open_context(loaded) as context, ExitStack() as closing:
         held = [intent for intent, _ in context.ledger.open_faults() if IntentData.of(intent).is_held]

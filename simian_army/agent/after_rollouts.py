@@ -1,7 +1,7 @@
 """Run monkeys with ``schedule: {after: rollout}`` once a workload has settled on a new revision.
 
-Returning to an earlier revision triggers a run only if that revision was rolled back before the monkey could test it.
-A revision created by an injected fault never triggers a run.
+A monkey tests each revision at most once. Returning to an earlier revision therefore triggers a run only if that
+revision was replaced before the monkey could test it. A revision created by an injected fault never triggers a run.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ MAX_AGE = 5.0
 """How long the list of workload revisions is cached, in seconds. The rollout monitor (``immune``) shares this cache."""
 
 CONTROLLER_DELAY = timedelta(minutes=1)
-"""The time window in which a new revision is assumed to be caused by the start or end of a fault on the workload."""
+"""A new revision is attributed to a fault on the workload if it appears this soon after the fault starts or ends."""
 
 LONGEST_ROLLOUT = timedelta(hours=1)
 """The longest time that a rollout is assumed to take.

@@ -43,7 +43,7 @@ RETRY_AFTER = 1.0
 """Seconds between attempts to acquire the lease, or to read an unavailable ledger."""
 
 IMMUNE_INTERVAL = 5.0
-"""Seconds between rounds of the immune system."""
+"""Seconds between checks by the immune system, which monitors workloads after faults and rollouts."""
 
 ROLLOUTS_INTERVAL = 10.0
 """Seconds between checks for workloads whose rollout has completed."""
@@ -129,8 +129,8 @@ class Agent(Struct):
     def run(self) -> int:
         """Run the agent until ``stopping`` is set, and return the number of faults that it could not revert on exit.
 
-        The agent waits on standby whenever it is not the leader. A standby injects no new faults, but still reverts its
-        active ones on time.
+        The agent waits on standby whenever it is not the leader. On standby, it injects no new faults, but any faults
+        that it injected as leader are still reverted on time.
         """
         still_held: list[HeldFault] = []
         fault_holder = self.engine.fault_holder
@@ -238,7 +238,10 @@ class Agent(Struct):
             self.search_ahead.begin(name, at)
 
     def fire(self, name: str, at: datetime, group: str = "") -> None:
-        """Run a monkey for its scheduled time ``at``, unless the fleet is halted. ``group`` limits its targets."""
+        """Run a monkey for its scheduled time ``at``, unless the fleet is halted.
+
+        If ``group`` is given, the monkey targets only that workload.
+        """
         if self.stopping.is_set():
             return
         halt = self.context.halts.read_now().halt

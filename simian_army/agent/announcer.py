@@ -45,16 +45,16 @@ from simian_army.results.denials import denials_text, nothing_selected_text
 from simian_army.results.record import RunRecord
 
 AHEAD = timedelta(seconds=10)
-"""Extra lead time for each announcement, to allow for the time that sending notifications takes."""
+"""Announcements are sent this much earlier than required, to allow time for delivery."""
 
 MAX_DELAY = timedelta(minutes=1)
-"""A run is skipped if its announcement is overdue by more than this, for example after a change of leader.
+"""How late an announcement may be, for example after a change of leader. If it is any later, the run is skipped.
 
-If half of the monkey's notice period (``announce``) is shorter, that limit applies instead.
+The allowed delay is also capped at half of the monkey's notice period (``announce``).
 """
 
 COUNTED = timedelta(hours=1)
-"""How far back the simulation of the schedule starts when a run's targets are predicted.
+"""To predict a run's targets, simulate the runs that are scheduled up to this long before it.
 
 Earlier runs affect the choice of targets, but simulating all of them would be slow for monkeys that run frequently.
 """
@@ -146,8 +146,8 @@ class Announcer(Struct):
     def _forecast(self, name: str, at: datetime) -> Forecast:
         """Predict which faults monkey ``name`` will inject in its run at time ``at``.
 
-        The choice of targets depends on the runs that come before it, so those are simulated first. The simulation
-        includes every monkey that uses the same platform and has ``announce`` set.
+        A run's choice of targets depends on earlier runs, so those are simulated first. The simulation includes every
+        monkey that uses the same platform and has ``announce`` set.
 
         Raises:
             PlatformError, LedgerError: the targets or the ledger could not be read.
@@ -240,8 +240,8 @@ class FaultsByOwner(NamedTuple):
 def _by_owners(faults: Iterable[Fault]) -> Mapping[tuple[str, ...], FaultsByOwner]:
     """Group faults by the owners who must be notified of them.
 
-    The owners of indirectly harmed targets are included. For example, a node fault is announced to the owners of the
-    node's pods. The node itself is then listed only if it has an owner too.
+    This includes the owners of targets that a fault harms indirectly. For example, a node fault is announced to the
+    owners of the node's pods, and also to the node's owner if it has one.
     """
     found: dict[tuple[str, ...], FaultsByOwner] = {}
     for fault in faults:

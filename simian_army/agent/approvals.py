@@ -54,7 +54,10 @@ class ApprovalWatcher(Struct):
     _errors: dict[ApprovalObject, str] = field(default_factory=dict)
 
     def run_once(self) -> None:
-        """Inject approved faults and deny expired ones. If the ledger is down, the next call retries."""
+        """Inject the pending faults that have been approved, and deny those whose approval deadline has passed.
+
+        If the ledger is down, the next call retries.
+        """
         approvals: dict[ApprovalObject, Approval | None] = {}
         try:
             self._read_ledger()

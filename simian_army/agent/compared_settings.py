@@ -34,12 +34,13 @@ class ComparedSettings(Value):
         return [key for key in {**self.digests, **others} if self.digests.get(key) != others.get(key)]
 
     def check(self, request: AuditEvent, config: str) -> None:
-        """Verify that a run request matches this agent's settings.
+        """Verify that the CLI command that requested a run uses the same settings as this agent.
 
-        ``config`` is the digest of the agent's entire configuration file.
+        ``config`` is the digest of the agent's entire configuration file. It is used only for requests from older CLI
+        versions, which send a digest of their file instead of individual settings.
 
         Raises:
-            UsageError: the settings differ, or the request does not include them.
+            UsageError: the settings differ, or an older CLI sent the digest of a different file.
         """
         asked = RequestData.of(request).settings
         if asked is None and request.config != config:  # earlier versions send only the file's digest

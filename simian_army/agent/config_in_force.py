@@ -64,7 +64,7 @@ def publish_refusal(fleet: FleetAccess, error: SimianError) -> None:
 def _publish(fleet: FleetAccess, data: ConfigData) -> None:
     """Write the CONFIGURED event, or spool it until the ledger is available.
 
-    Commands need this event in order to request runs from the agent.
+    A CLI command cannot request a run until it has compared its own settings with those in this event.
     """
     file = fleet.settings.file
     event = fleet.event_factory.create(Phase.CONFIGURED, payload=ConfigData(file=file, pid=os.getpid()) | data)

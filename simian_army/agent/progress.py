@@ -49,7 +49,10 @@ def progress_of(kind: str, workload: Json) -> Progress:
 
 
 def argo_progress(status: Json) -> Progress:
-    """Return the progress of an Argo Rollout. Its pauses are intentional, so it never counts as unfinished."""
+    """Return the progress of an Argo Rollout.
+
+    ``unfinished`` is always empty, so that a deliberate pause between steps is not mistaken for a stalled rollout.
+    """
     total, updated, ready = (status.get(field) or 0 for field in _COUNTS)
     # A blue-green Rollout counts only the ready pods behind its active Service.
     is_active = status.get("currentPodHash") in (status.get("stableRS"), at(status, "blueGreen.activeSelector"))

@@ -113,8 +113,9 @@ class RequestReader(Struct):
     def answer_earlier(self, leader_since: datetime) -> None:
         """Respond to requests that the previous leader left unanswered. Call this once, after crash recovery.
 
-        A request is rejected if it was sent before ``leader_since``, or if its sender has stopped waiting. Revert
-        requests are the exception: even an old one is carried out if a fault that predates it is still active.
+        A request is rejected if it was sent before this process became the leader (``leader_since``), or if its sender
+        has stopped waiting. Revert requests are the exception: even an old one is carried out if a fault that predates
+        it is still active.
 
         Raises:
             LedgerError: the ledger cannot be read.

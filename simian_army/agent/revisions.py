@@ -25,7 +25,7 @@ from simian_army.platforms.kubernetes.platform import Kubernetes
 DEPLOYMENT, STATEFULSET, DAEMONSET, ARGO = "deployment", "statefulset", "daemonset", "rollout"
 
 ALWAYS = (DEPLOYMENT, STATEFULSET)
-"""The workload kinds that must be readable."""
+"""The workload kinds whose revisions are always read. A failure to list one of these kinds is an error."""
 
 OPTIONAL = (DAEMONSET, ARGO)
 """The workload kinds whose rollouts are watched on a best-effort basis: they are skipped if they cannot be listed."""
@@ -68,7 +68,7 @@ class Release(Value):
 
 
 class Revision(Value):
-    """A snapshot of a workload: its newest release, and how far that release has been rolled out.
+    """A snapshot of a workload's newest revision: the software that it runs (``release``) and its rollout state.
 
     - ``rolls_out``: True if some of the workload's pods do not run this revision yet, or the rollout has failed.
     - ``rests``: True if all pods run this revision and are available. While a pod is being replaced outside a rollout,
@@ -102,7 +102,7 @@ class Revision(Value):
 class RevisionReader(Struct):
     """Lists a cluster's workloads and their revisions. All tasks that watch rollouts share one reader.
 
-    - ``optional``: which of the workload kinds in ``OPTIONAL`` to read.
+    - ``optional``: the kinds to read in addition to Deployments and StatefulSets (DaemonSets, Argo Rollouts or both).
     - ``left_out``: the last error for each kind that could not be read.
     - ``commit_annotations``: the annotations that may hold a release's commit.
     - ``_releases``: a cache of ReplicaSets and ControllerRevisions, by kind and uid. A workload's entries are refreshed

@@ -77,9 +77,10 @@ class SearchAhead(Struct):
 
 
 def search_ahead(entries: Mapping[str, ConfiguredMonkey], context: EngineContext) -> SearchAhead:
-    """Return the prefetcher for the monkeys that inject faults on Kubernetes.
+    """Return a ``SearchAhead`` that prefetches candidate targets for the monkeys that inject faults on Kubernetes.
 
-    Other platforms have too few targets to benefit, and a short delay does not matter for a read-only monkey.
+    Other monkeys do not need prefetching: the other platforms have few targets, and a short delay does not matter for a
+    read-only monkey.
     """
     on_cluster = {
         name: entry

@@ -76,8 +76,8 @@ def build_app(
 def add_engine(fleet: Fleet, start_watchdog: Callable[[], None] | None = None) -> Iterator[App]:
     """Add the engine to a fleet, so that it can inject faults.
 
-    ``start_watchdog`` starts a watchdog when the first fault needs one. By default, the watchdog runs as a separate
-    process.
+    The watchdog reverts faults if this process dies. Outside a cluster, it is started on demand as a separate
+    process. Pass ``start_watchdog`` to start it in another way.
 
     Raises:
         ConfigError: there is nowhere to store the watchdog's records.

@@ -56,7 +56,7 @@ class Context(Value):
 
     @property
     def key(self) -> bytes:
-        """The fleet key."""
+        """The secret key that signs the fleet's ledger, watchdog records, and fault annotations and tags."""
         return fleet_key(self.loaded)
 
     @property

@@ -79,7 +79,7 @@ class Fleet(Value):
 
 @contextmanager
 def build_fleet(context: Context, *, dry_run: bool = False, stopping: threading.Event | None = None) -> Iterator[Fleet]:
-    """Build the fleet, and close its connections on exit.
+    """Yield a ``Fleet`` with the configured platforms, monkeys and guards, and close its connections on exit.
 
     ``dry_run`` forces a dry run regardless of the configuration. ``stopping`` is set when the process shuts down.
 

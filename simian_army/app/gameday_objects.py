@@ -107,7 +107,10 @@ class _Leader(Value):
         return LocalExecutor(app.engine, app.fault_holder, app.context.clock, log, entry, lambda: None)
 
     def _measure(self, names: Sequence[str], namespace: str, runner: ProbeRunner) -> Measure:
-        """Return a steady-state monitor for the named probes of ``game_day_objects``, with ``$namespace`` filled in."""
+        """Return a steady-state monitor that runs the named probes from the ``game_day_objects.probes`` setting.
+
+        ``namespace`` replaces the placeholder ``$namespace`` in those probes.
+        """
         loaded = self.app.context.loaded
         factory = ProbeFactory(SecretReader(loaded), self.app.context.clock, self.app.connected)
         sections = {f"{KEY}.probes.{name}": loaded.settings.game_day_objects.probes[name] for name in names}

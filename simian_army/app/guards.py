@@ -1,4 +1,4 @@
-"""List the built-in guards, and create them and any plug-in guards from the configuration."""
+"""Create the built-in and plug-in guards (the safety checks that can deny a fault) from the configuration."""
 
 from __future__ import annotations
 
@@ -78,7 +78,11 @@ class GuardInputs(Value):
 
     @property
     def only_proxies(self) -> bool:
-        """True if all targets are proxies. A proxy has no labels or age, and is never part of Simian Army itself."""
+        """True if toxiproxy is the only configured platform.
+
+        Several guards are then unnecessary, because a proxy has no labels or age, and is never part of Simian Army
+        itself.
+        """
         return self.settings.platforms.given.keys() == {"toxiproxy"}
 
 

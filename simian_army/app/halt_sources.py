@@ -51,8 +51,8 @@ def open_halts(
 ) -> Iterator[HaltReader]:
     """Yield a reader that checks whether the fleet is halted, for commands that do not need a full ``App``.
 
-    If no ``context`` is given, this function opens the ledger itself. If the ledger is down, the other sources still
-    work.
+    If no ``context`` is given, this function opens the ledger itself. If the ledger is down, the reader still checks
+    the halt file and the cluster.
     """
     with ExitStack() as closing:
         ledger_source: HaltSource

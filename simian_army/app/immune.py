@@ -30,7 +30,10 @@ def revision_reader(app: App) -> RevisionReader | None:
 
 
 def immune_system(app: App, workloads: RevisionReader | None) -> Callable[[], ImmuneSystem] | None:
-    """Return a factory that creates the immune system when the agent becomes leader; None if nothing is watched."""
+    """Return a factory for the immune system, which monitors workloads after faults and rollouts.
+
+    The agent calls the factory each time it becomes the leader. Return None if both kinds of monitoring are disabled.
+    """
     section = app.context.loaded.settings.immune
     after_fault = section.after_fault.total_seconds() if section.after_fault and not app.engine.context.dry_run else 0.0
     if not (after_fault or section.after_rollout):

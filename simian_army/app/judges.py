@@ -1,6 +1,7 @@
 """Build the `probes` guard and the monkeys' judges.
 
-A judge compares the metrics of the targets that have a fault with those of the unaffected targets in the same group.
+A judge measures a fault's impact by comparing the metrics of the affected targets with those of a control group: the
+unaffected targets in the same group (workload).
 """
 
 from __future__ import annotations
@@ -70,9 +71,10 @@ def comparison_settings(
 
 
 def with_judges(guard: ProbesGuard, comparisons: Mapping[str, ComparisonSettings], kinds: FaultKinds) -> ProbesGuard:
-    """Return a copy of the `probes` guard that also denies a fault if the monkey's ``judge`` could not evaluate it.
+    """Return a copy of the `probes` guard that also denies a fault if its impact on metrics cannot be measured.
 
-    For example, a momentary fault leaves no time to compare metrics.
+    This applies only to monkeys that have a ``judge`` section. For example, a momentary fault is denied because it
+    leaves no time to compare metrics.
     """
 
     def check(comparison: ComparisonSettings, fault: Fault, group: Sequence[Target]) -> str:

@@ -38,7 +38,7 @@ HALTS = (Phase.HALTED, Phase.RESUMED)
 
 @contextmanager
 def start_monitoring(loaded: LoadedConfig, log: Listener, clock: Clock | None = None) -> Iterator[Monitoring]:
-    """Start counting events and sending notifications. On exit, wait a few seconds for pending notifications.
+    """Start collecting metrics and sending notifications. On exit, wait a few seconds for pending notifications.
 
     Raises:
         ConfigError: a notifier's parameters are invalid.

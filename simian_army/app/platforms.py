@@ -1,4 +1,4 @@
-"""Connect to the configured platforms, or start the embedded ones, and load the faults that run on them."""
+"""Connect to the configured platforms, starting any embedded (simulated) ones, and load their faults."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class ConnectedPlatforms(Value):
 
     @property
     def server_urls(self) -> dict[str, str]:
-        """The address of each embedded server."""
+        """The URL of each embedded (simulated) server, by platform name."""
         return {name: str(getattr(server, "url", "")) for name, server in self.servers.items()}
 
 

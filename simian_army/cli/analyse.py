@@ -46,8 +46,7 @@ def analyse(
     """Record why a run failed and how to fix it. This unblocks faults and releases for the run's workload.
 
     Until the run is analysed, the workload is excluded from faults, and `simian ready` blocks its release. The command
-    asks
-    "why?" up to five times, and for each cause asks for a remedy and its owner. `simian report --since` lists the
+    asks "why?" up to five times, and for each cause asks for a remedy and its owner. `simian report --since` lists the
     remedies until you close them with --done.
     """
     if done and (file or template or not run):

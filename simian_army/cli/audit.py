@@ -214,9 +214,11 @@ def _find_events(
 def _find_targets(ledger: SqlLedger, name: str, run: str, since: datetime | None) -> set[tuple[str, str]]:
     """Resolve the ``--target`` name to the (target ID, run ID) pairs whose events should be shown.
 
-    The name is looked up in the ledger, so deleted targets are found too. A target that matches the name, such as one
-    of the workload's pods, is paired with "", meaning all runs. A target whose fault affected the workload indirectly,
-    such as a node, is paired with that fault's run. ``run`` and ``since`` narrow the search.
+    An empty run ID selects the target's events from all runs. It is used for direct matches, such as the named
+    workload's pods. For an indirect match, such as a node whose fault affected the workload, only that fault's run is
+    selected.
+
+    The name is looked up in the ledger, so deleted targets are found too. ``run`` and ``since`` narrow the search.
     """
     if any(ledger.read({"target": name})):
         return {(name, "")}
@@ -348,7 +350,7 @@ def _conclusion_text(event: AuditEvent) -> str:
 
 
 def _finding_text(event: AuditEvent) -> str:
-    """Return a finding's text. If a read-only monkey recorded a state for it, add a prefix such as "problem:"."""
+    """Return a finding's text, prefixed with its status (such as "problem:") if the event records one."""
     data = FindingData.of(event)
     kind = f"{STATES.get(data.state, 'problem')}: " if data.state else ""
     return f"{kind}{data.detail}"

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 def check_identities(fleet: Fleet, *, wait: bool = False) -> None:
     """Make sure that each platform is the configured cluster, account or server, unless this is a dry run.
 
-    If ``wait`` is true, an unreachable platform causes a warning instead of an error. The agent can still revert faults
-    on the other platforms, and the ``identity`` guard checks again before each fault.
+    If ``wait`` is true, an unreachable platform causes only a warning, so that the agent can still start and revert
+    faults on the other platforms. This is safe because the ``identity`` guard repeats the check before each fault.
 
     Raises:
         ConfigError: a platform is not the configured one.

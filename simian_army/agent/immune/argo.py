@@ -1,8 +1,10 @@
 """Roll back an Argo Rollout: abort it while it is in progress, or undo it once it has been promoted.
 
-An abort changes only the status, which GitOps tools do not restore, and moves all pods and traffic back to the stable
-ReplicaSet. After promotion the bad release is the stable one, so the only fix is to restore the old pod template. Argo
-would run that template through every step again, including pauses and analyses against the bad release, so we skip the
+An abort moves all pods and traffic back to the stable ReplicaSet. It changes only the Rollout's status, so GitOps tools
+do not undo it.
+
+After promotion, the failing release is the stable one, so the only fix is to restore the old pod template. Argo would
+run that template through every step again, including pauses and analyses against the failing release, so we skip the
 steps with a full promotion.
 """
 
@@ -130,8 +132,9 @@ def _skip_steps(cluster: Kubernetes, rollout: Rollout, holder: Target, template:
     ``holder`` is the object that contains the pod template: the Rollout or its Deployment. The promotion is abandoned
     if that object's template changes again.
 
-    The controller clears ``promoteFull`` whenever it switches ReplicaSets. With ``antiAffinity`` the controller
-    switches twice, first to the old ReplicaSet and then to a copy, so the flag must stay set for a while.
+    The promotion is requested by setting ``status.promoteFull``, which Argo clears whenever it switches ReplicaSets.
+    With ``antiAffinity``, Argo switches twice: to the old ReplicaSet, and then to a copy. We therefore watch the flag
+    for a while, and set it again if it is cleared too early.
 
     Raises:
         SimianError: the promotion failed, or could not be confirmed.

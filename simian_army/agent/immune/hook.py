@@ -32,7 +32,7 @@ class Hook(Value):
     stopping: Event
 
     def __str__(self) -> str:
-        """Name the hook without its path and query, which may contain a token."""
+        """Describe the webhook by its host only, because the URL's path or query may contain a token."""
         return f"the hook at {self.server.host}"
 
     def hand_over(self, case: Json) -> str:

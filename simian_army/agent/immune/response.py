@@ -98,8 +98,8 @@ class Responder(Value):
     def _record(self, watch: Watch, rollout: Rollout, plan: RollbackPlan, case: CaseRow) -> RollbackPlan:
         """Record the rollback in the ledger before it starts, and return the plan to carry out.
 
-        A plan normally runs only once. If an Argo Rollout is retried and fails again, the returned plan repeats only
-        the abort, so that the webhook is not called twice.
+        Each rollout is normally rolled back only once. The exception is an aborted Argo Rollout that is retried and
+        fails again: the returned plan aborts it again, but does not call the webhook a second time.
 
         Raises:
             AlreadyThere: the plan has run before and must not be repeated.
@@ -223,7 +223,7 @@ class Responder(Value):
             raise Refused("a blackout is active, or this agent is no longer the leader")
 
     def _had_fault(self, watch: Watch) -> bool:
-        """Return True if a fault has been active on any workload since shortly before the rollout began.
+        """Return True if any workload had an active fault shortly before the rollout began, or at any time since.
 
         A fault on another workload counts, because it can also harm the workload that was rolled out.
         """

@@ -159,9 +159,10 @@ def set_template(
 
 
 def give_back_fields(cluster: Kubernetes, workload: Target, found: Json) -> str:
-    """Transfer the fields that ``set_template`` patched back to their previous field managers.
+    """Restore the previous field managers of the fields that ``set_template`` patched.
 
-    Otherwise, the next server-side apply could conflict. Return an error message, or an empty string on success.
+    The patch made us the manager of those fields, which could cause a conflict on the next server-side apply. Return an
+    error message, or an empty string on success.
     """
     try:
         problems = [restore_all_owners(cluster, workload, field, found) for field in (_TEMPLATE, _ANNOTATIONS)]

@@ -139,7 +139,8 @@ def selecting(selector: Selector, protected: tuple[str, ...]) -> Callable[[Targe
 class MonkeyGroups(Struct):
     """A cache of the workloads that a monkey may inject faults into.
 
-    The cache is filled in advance, because a workload's pods may already be gone by the time its rollout is detected.
+    The workloads are found through the monkey's targets, usually pods. Those pods may already be gone by the time a
+    rollout is detected, so the cache is filled in advance.
     """
 
     context: EngineContext

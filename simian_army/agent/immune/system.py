@@ -1,11 +1,12 @@
 """Keep checking a workload's steady state (its health probes) for a while after a fault or a rollout.
 
-If the steady state breaks, the immune system limits the damage:
+If the steady state is violated, the immune system limits the damage:
 
 1. It reverts the active faults on the affected workloads.
 2. It undoes the rollout, if the owner opted in and no fault could have caused the failure (``response.py``).
-3. It records a failure, which sends a notification and blocks new faults there until a user runs ``simian analyse``.
-4. After a rollback, it reports a steady state that does not recover.
+3. It records a failure, which sends a notification and blocks new faults on those workloads until a user runs
+   ``simian analyse``.
+4. After a rollback, it reports if the steady state does not recover.
 
 A dry run only records what it would do. After a fault, events are added to that fault's run in the ledger. Each rollout
 gets a new run.

@@ -35,7 +35,7 @@ class Watch(Struct):
     - ``was_good``: whether the steady state held before the rollout. If None, it is determined from the first samples.
     - ``progress``: the rollout's latest state, which is no longer updated once the rollout completes.
     - ``most_serving``: the highest number of new pods that were ready at the same time.
-    - ``gap_ends``: the time until which having no ready pods is tolerated, for a strategy such as ``Recreate``.
+    - ``gap_ends``: the deadline for the first new pod to be ready, if the strategy (``Recreate``) causes downtime.
     """
 
     record: SteadyStateRecord
@@ -83,8 +83,7 @@ class Watch(Struct):
     def wait_out_gap(self, now: float) -> None:
         """Postpone monitoring while the rollout causes expected downtime, as the ``Recreate`` strategy does.
 
-        No sample is recorded, and the time that a probe has to recover (``recovers_within``) starts only when the
-        downtime ends.
+        No sample is recorded, and the downtime does not count towards a probe's ``recovers_within`` limit.
         """
         self.since, self.until = now, max(self.until, self.gap_ends + STALLED_AFTER)
         if self.was_good is None:
@@ -105,8 +104,8 @@ class Watch(Struct):
     def without_harm(self, unfinished: str = "") -> list[AuditEvent]:
         """Return the ledger events to write when monitoring ends without finding any harm.
 
-        The events hold the measurements that have not been written yet. After a rollout, they also include the overall
-        result. After a fault they do not, because its result has already been recorded.
+        The events hold the measurements that have not been written yet and, for a rollout, the overall result. A
+        fault's result is not included, because it has already been recorded.
         """
         events = self.record.events(now=True)
         if self.rollout:
@@ -123,7 +122,7 @@ class Watch(Struct):
         return events
 
     def found(self, rule: str, detail: str, key: str, more: EventData) -> AuditEvent:
-        """Return an informational FOUND event about the watched rollout, for example that it is being rolled back."""
+        """Return an informational FOUND event about the rollout, such as a note that a rollback is starting."""
         (workload,) = self.targets.values()
         data = FindingData(rule=rule, severity="info", group=workload.group, detail=detail) | more
         return self.record.event_factory.create(Phase.FOUND, self.record.run, workload, data, key=key)

@@ -41,7 +41,8 @@ FROM pg_locks LEFT JOIN pg_stat_activity USING (pid) WHERE {_THIS_LOCK} AND {_TH
 class PostgresLeaseStore:
     """A ``LeaseStore`` (see ``lease.py``) backed by a session-level advisory lock.
 
-    The connection must not go through a pooler that shares sessions.
+    The lock belongs to one database session, so the connection must not go through a pooler that shares sessions. The
+    store handles the loss of a session as follows:
 
     - The server ends the session, and releases the lock, after ``duration`` without a statement. By then, this process
       already treats its lease as expired. Before PostgreSQL 14, the session ends only when the server detects a dead

@@ -1,7 +1,8 @@
 """Print runs, events and findings in human-readable form: what happened to each target, why, and what to do next.
 
-In a run's summary, ``drawn`` lists the selected targets that were denied, ``spared`` counts the ineligible ones,
-``want`` is the number of faults requested, and ``taken`` is the number injected.
+Several functions here read a run's ``SummaryData``. Its ``drawn`` field lists the targets that were selected but
+denied, ``spared`` counts the ineligible targets, ``want`` is the number of faults requested, and ``taken`` is the
+number injected.
 """
 
 from __future__ import annotations
@@ -82,9 +83,11 @@ def print_summary(summary: SummaryData) -> None:
 def print_event(event: AuditEvent) -> None:
     """Print one event of a run, unless it would repeat other output.
 
-    Three things are left out: the INTENDED event, because the injection is printed right after it; a CLOSED event that
-    reports a recovery, because the fault's result reports it too; and the warnings for an approved fault, because the
-    approver has already seen them.
+    The following are left out:
+
+    - The INTENDED event, because the injection is printed right after it.
+    - A CLOSED event that reports a recovery, because the fault's result reports it too.
+    - The warnings for an approved fault, because the approver has already seen them.
     """
     if not IntentData.of(event).approved:
         print_warnings(target_name(event), CheckedData.of(event).warnings)

@@ -87,7 +87,7 @@ class Seat(Struct):
         self.screen.count_down(self.follower)
 
     def watch(self) -> int:
-        """Follow a game day that another process is running until it ends, and return its exit code."""
+        """Follow a game day that is running in another process, and return the game day's exit code when it ends."""
         screen, follower, clock = self.screen, self.follower, self.screen.context.clock
         locks, alive, looked = screen.context.day_locks, clock.monotonic(), 0.0
         is_led: bool | None = True

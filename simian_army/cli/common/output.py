@@ -207,7 +207,7 @@ def width() -> int:
 
 
 def _width_of_stderr() -> int:
-    """Return the width of the terminal on stderr, where the status line is shown. Stdout may be redirected."""
+    """Return the width available for the status line. This is measured on stderr, since stdout may be redirected."""
     try:
         return os.get_terminal_size(sys.stderr.fileno()).columns or width()
     except (OSError, ValueError):
