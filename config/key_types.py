@@ -69,7 +69,7 @@ def _check_exclusions(patterns: Names) -> Names:
 
 
 def _anywhere(pattern: str) -> str:
-    """Make a region without an account match every account: ``eu-west-1`` becomes ``*/eu-west-1``."""
+    """Add a wildcard account to a pattern that names only a region: ``eu-west-1`` becomes ``*/eu-west-1``."""
     exclusion, name = "!" * pattern.startswith("!"), pattern.removeprefix("!")
     return f"{exclusion}*/{name}" if name[:1].isalpha() and "/" not in name else pattern
 
@@ -114,7 +114,7 @@ MaxPercent = Annotated[int | None, Field(ge=0, le=100), BeforeValidator(_percent
 """A percentage, or ``null`` for no limit."""
 Names = tuple[Annotated[str, AfterValidator(str.strip), Field(min_length=1)], ...]
 PATTERNS = "patterns"
-"""``Annotated`` metadata that makes the generated configuration reference show a type as "list of patterns"."""
+"""``Annotated`` metadata for types that the generated configuration docs should describe as "list of patterns"."""
 
 Patterns = Annotated[Names, PATTERNS, AfterValidator(_check_exclusions)]
 """Name patterns with shell-style wildcards. A leading ``!`` excludes the matching names."""

@@ -230,9 +230,9 @@ def _given(value: Any) -> Any:
 
 
 def _once(function: F) -> F:
-    """Wrap ``functools.cache``, keeping the function's signature.
+    """Cache a function's results like ``functools.cache``, but preserve its type signature.
 
-    Otherwise mypy would reject section classes as unhashable arguments.
+    With plain ``functools.cache``, mypy rejects section classes as unhashable arguments.
     """
     return cast("F", cache(function))
 

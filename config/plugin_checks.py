@@ -68,9 +68,8 @@ def _located(problems: Sequence[Problem]) -> LocatedError:
 def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") -> tuple[Any, Sequence[Problem]]:
     """Try to create the plug-in, and return ``(instance, problems)``. The instance is None if it was not created.
 
-    Guard plug-ins are not instantiated here; only their parameter names are checked. A broken guard would otherwise
-    invalidate the whole configuration, which would prevent reverts too. Instead, a guard that fails to load denies
-    every fault.
+    For a guard plug-in, only the parameter names are checked. Creating a broken guard here would make the whole
+    configuration invalid, which would also prevent reverts. A guard that later fails to load denies every fault.
     """
     problems = _wrong_names(plugin, arguments)
     if problems or plugin.kind == "guard" or plugin.make is None:

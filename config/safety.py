@@ -171,10 +171,10 @@ class Quorum(Section):
 
     @property
     def floors(self) -> tuple[str, ...]:
-        """Return the names of the enabled settings among ``pdb`` and ``hpa``.
+        """Return which Kubernetes minimums a fault must respect: ``pdb``, ``hpa``, both or neither.
 
-        Each makes faults respect a minimum number of ready pods: ``pdb`` takes it from the PodDisruptionBudget, and
-        ``hpa`` from the autoscaler.
+        ``pdb`` is the number of ready pods that the PodDisruptionBudget requires, and ``hpa`` is the autoscaler's
+        minimum replica count.
         """
         return tuple(name for name in ("pdb", "hpa") if getattr(self, name))
 

@@ -24,7 +24,7 @@ _FIRST_BATCH = 16  # approximate size of the first batch that _sorted_lazily sor
 
 
 def count_for(mode: Mode, *, grouped: bool = False) -> Count:
-    """Return a function that computes how many of the given targets ``mode`` selects. Percentages round down.
+    """Return a function that computes how many targets to select, according to ``mode``. Percentages round down.
 
     Args:
         mode: `fixed: N` targets, `fixed-percent: P` of them, `random-max-percent: P` (a random percentage from 0 to P)

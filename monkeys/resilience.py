@@ -47,7 +47,7 @@ class ResilienceMonkey:
         return Needs(faults=(TEST_POD,), facts=(REVISION, LAST_TEST))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:
-        """Return the number of candidates, because the monkey proposes a test for every workload."""
+        """Return how many of the candidates should be tested, which is all of them."""
         del rng
         return len(candidates)
 

@@ -61,8 +61,9 @@ def parse_fault_params(key: str, value: object) -> Json:
 def propose_fault(faults: Sequence[WeightedFault], target: Target, seed: float) -> Fault:
     """Propose a fault for the target, chosen at random in proportion to the weights.
 
-    The remaining faults are shuffled by weight and attached as fallbacks in ``Fault.instead``. The first one that
-    applies to the target is injected. The same seed and target always give the same order.
+    The remaining faults are shuffled by weight and attached as fallbacks in ``Fault.instead``. If the chosen fault does
+    not apply to the target, the first applicable fallback is injected. The same seed and target always give the same
+    order.
     """
     rng = Random(f"{seed!r}/{target.id}")  # noqa: S311 - must be reproducible, not secret
     # Efraimidis-Spirakis weighted shuffle: sort by random ** (1 / weight), descending. The first element of any subset

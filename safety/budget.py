@@ -99,10 +99,9 @@ class BudgetGuard(Value):
 
 
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Yield the default advice for a denied fault, which is to wait until an active fault ends.
+    """Yield advice to wait until an active fault ends, for exhausted limits (``full``) that have no specific fix.
 
-    ``full`` holds the limits that have been reached, and the advice covers those that have no specific fix. It also
-    suggests raising those limits, unless they include ``per_group`` or ``max_percent``.
+    The advice also suggests raising those limits, unless they include ``per_group`` or ``max_percent``.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -324,9 +323,9 @@ class BudgetCounter(Value):
 
     @property
     def _kind(self) -> str:
-        """The kind of object that percentage limits count.
+        """The kind of object to count when checking a percentage limit.
 
-        This is the target's own kind, except that a whole workload, such as a Deployment, is counted in pods.
+        This is ``pod`` if the target is a whole workload, such as a Deployment, and otherwise the target's own kind.
         """
         target = self.scene.fault.target
         return "pod" if is_whole_group(target) else target.kind
@@ -363,8 +362,9 @@ class BudgetCounter(Value):
     def _refuse(self, group: str, members: Mapping[str, Target], percent: int) -> Iterator[Refusal]:
         """Yield a refusal if the fault would stop more of a group's pods or instances than ``max_percent`` allows.
 
-        ``members`` holds the ones that would be stopped, by ID. A group may always lose one, unless the limit is 0%.
-        Otherwise, a node that hosts a pod of a two-replica workload could never be drained.
+        ``members`` holds the pods or instances that would be stopped, by ID. Any limit above 0% allows at least one. If
+        the limit could round down to zero, one pod of a two-replica workload could prevent its node from ever being
+        drained.
         """
         scene, health = self.scene, (self.scene.group_health or {}).get(group)
         size = None if health is None or health.whole is None else health.wanted
@@ -430,8 +430,8 @@ def late_start(period: timedelta) -> timedelta:
 def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
     """Return the earlier faults in ``spent`` that count against the target's group.
 
-    If the target belongs to no group, similar targets count as its group. The result covers the target itself, its
-    peers (``scene.peers``), and all ungrouped targets in the same scope, such as a namespace.
+    For a target without a group, return the faults on the target itself, on ``scene.peers``, and on any other ungrouped
+    target in the same scope (such as a namespace).
     """
     target = scene.fault.target
     if _has_group(target):
@@ -444,8 +444,9 @@ def _is_similar(target: Target, attempt: Attempt) -> bool:
     """Return whether an earlier fault counts against the per-group limits of a node or an ungrouped target.
 
     For these limits, the ungrouped targets in one scope (such as a namespace) form one group. All nodes form another,
-    even if they have an owner. Only nodes have an empty scope, so comparing scopes is enough to recognize them.
+    even if they have an owner.
     """
+    # Only nodes have an empty scope, so comparing scopes is enough to recognize an earlier fault on a node.
     return attempt.scope == target.scope and (target.kind == "node" or not attempt.group)
 
 

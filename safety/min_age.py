@@ -39,11 +39,9 @@ class MinAgeGuard(Value):
         return _verdict(old >= self.minimum, age(old), self.minimum)
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return True if the target is too young or its age is unknown.
+        """Return True if the target must be checked individually, because it is too young or its age is unknown.
 
-        Such a target cannot reuse the verdict for its peers.
-
-        Otherwise, the guard's verdict can be shared with other pods or instances in the same group.
+        Older pods or instances in the same group can share one verdict from this guard.
         """
         return self.minimum > ZERO and (target.created is None or now - target.created < self.minimum)
 

@@ -127,9 +127,9 @@ class MyselfGuard(Value):
         return Verdict(self.name, allowed=False, reason=part, fix=FIX) if part else OTHER
 
     def differs(self, target: Target, now: datetime) -> bool:
-        """Return True if the target is part of Simian Army. Such a target cannot reuse the verdict for its peers.
+        """Return True if the target is part of Simian Army, and so must be checked individually.
 
-        Otherwise, the guard's verdict can be shared with other pods or instances in the same group.
+        Ordinary pods or instances in the same group can share one verdict from this guard.
         """
         del now
         try:

@@ -227,10 +227,7 @@ def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, F
 
 
 def _only_own(decision: LevelConsent, key: str) -> LevelConsent:
-    """Adjust the decision for a fault that requires its own opt-in label, ``key``.
-
-    If a more general label allowed the fault, return a denial. Otherwise return the decision unchanged.
-    """
+    """Require the fault-specific opt-in label ``key``: if any other label allowed the fault, deny it instead."""
     if not decision.allowed or decision.label == key:
         return decision
     why = f" is not enough: this fault requires its own opt-in, so set {key}=enabled"
@@ -366,7 +363,8 @@ class OptInGuard(Value):
 def _consent_to_tests(workload: Target) -> Verdict:
     """Check that the workload itself has the opt-in label for resilience tests.
 
-    A label on its namespace does not count, because only the workload's owners know whether an extra replica is safe.
+    A test starts an extra pod, and only the workload's owners know whether that is safe. A label on the namespace
+    therefore does not count.
     """
     verdict, key = consent(RESILIENCE, TEST_POD, workload), f"simian-army/{RESILIENCE}"
     if key in workload.labels or find_opt_out(workload):

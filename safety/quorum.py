@@ -68,7 +68,7 @@ class SparedMembers(Value):
 
     @classmethod
     def of(cls, query: str, *, ordinal_zero: bool) -> Self:
-        """Create an instance from ``query``, a label selector for the pods or instances that faults must never stop.
+        """Build the filter from ``query``, a label selector for the pods or instances that faults must never stop.
 
         Raises:
             ValueError: the query is not a valid label selector.
@@ -76,9 +76,9 @@ class SparedMembers(Value):
         return cls(query, ordinal_zero, compile_query(query) if query.strip() else _matches_nothing)
 
     def why(self, target: Target, health: Health | None = None) -> str:
-        """Return the reason why this target is protected from being stopped, or an empty string if it is not protected.
+        """Return why faults must not stop this target, or an empty string if they may.
 
-        ``health`` supplies the ordinal of a StatefulSet's first pod.
+        ``health`` is needed only to identify a StatefulSet's first pod, because ordinals do not always start at 0.
         """
         if self.leads(target.labels):
             return f"{target} matches {self.query} (spare.labels)"
@@ -90,7 +90,7 @@ class SparedMembers(Value):
 def _is_first(target: Target, first: int) -> bool:
     """Return whether the target is the first pod of its StatefulSet, whose ordinals start at ``first``.
 
-    A match on either the pod's name or its ``pod-index`` label is enough, because users can change the label.
+    Users can edit the ``pod-index`` label, so the pod's name is checked as well. Either match is enough.
     """
     owner = next((level for level in target.levels if level.kind == STATEFUL), None)
     if target.kind != "pod" or owner is None:

@@ -32,7 +32,10 @@ class RecoveryGuard(Value):
     temporary: ClassVar[bool] = True
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny if a failed run blocks an affected group, and suggest `simian analyse` for the first such run."""
+        """Deny the fault if it would affect a group that is blocked because of a failed run.
+
+        The denial suggests `simian analyse` for the first such run.
+        """
         # ``stopped`` is set on a failed fault until its run has been analysed.
         bad_runs = [(attempt, attempt.stopped) for attempt in scene.recent if attempt.stopped]
         if not bad_runs:

@@ -56,7 +56,7 @@ class SegmentGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny the fault if its target is outside the monkey's ``segment``, the subset of targets that it may affect.
 
-        The verdict shows both the configured segment and the target's value, such as its namespace.
+        The verdict shows the segment and the value that was compared with it, such as the target's namespace.
         """
         segment = self.monkeys.get(scene.entry)
         if segment is None:
@@ -75,7 +75,7 @@ class SegmentGuard(Value):
 class ZoneGuard(Value):
     """Deny faults outside the zones of the monkey's `segment`.
 
-    This is separate from ``SegmentGuard``, which runs before a target's details, including its zone, are fetched.
+    ``SegmentGuard`` cannot check this, because it runs before the target's zone has been fetched.
     """
 
     name: ClassVar[str] = ZONE

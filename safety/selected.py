@@ -24,7 +24,7 @@ NAMESPACE = "Namespace"
 
 
 class SelectQueries(Value):
-    """The parts of a ``select`` that this guard checks.
+    """The criteria in a monkey's ``select`` section that ``SelectGuard`` checks.
 
     ``annotations`` and ``namespace_labels`` use label selector syntax. ``owners`` holds case-insensitive patterns for
     the kind of the target's top-level owner, where ``none`` matches a target without an owner.

@@ -15,9 +15,10 @@ from simian_army.core.text import maybe_quoted
 from simian_army.core.values import Value
 
 KEYS = (annotation_key(SPARE_ON), SPARE_ON)
-"""The keys of ``simian-army/spare-on`` in ``Target.labels``: as an annotation, and as a label or AWS tag.
+"""The two keys under which ``simian-army/spare-on`` can appear in ``Target.labels``.
 
-Accepting both forms is safe, because the dates that they list can only block faults, never allow them.
+The first is for an annotation, and the second for a label or AWS tag. Accepting both is safe, because spare-on dates
+can only block faults, never allow them.
 """
 
 NOT_SPARED = Verdict("spare-on", allowed=True, reason=f"{SPARE_ON} is not set on any affected target")
@@ -37,7 +38,7 @@ class SpareOnGuard(Value):
     zone: ZoneInfo
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny the fault if ``simian-army/spare-on`` lists today for its target, or for another object it would harm.
+        """Deny the fault if any object that it would harm has today's date in ``simian-army/spare-on``.
 
         If a value cannot be parsed, the fault is denied regardless of today's date.
         """

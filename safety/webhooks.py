@@ -66,15 +66,14 @@ class WebhooksGuard(Value):
         return Verdict(self.name, allowed=False, reason=reason, fix=CHOOSE_ANOTHER)
 
     def read_ahead(self) -> None:
-        """Start fetching the webhook and aggregated API Services in the background, to speed up the next check."""
+        """Prefetch the Services behind webhooks and aggregated APIs in the background, to speed up the next check."""
         if self.port:
             self.port.read_ahead()
 
     def _serves(self, port: WebhookServices, services: Sequence[ExtensionService], target: Target) -> Iterator[str]:
         """Yield a denial message for each webhook or aggregated API whose Service selects the target's pods.
 
-        If the pods' labels are unknown, any of these Services in the target's namespace is assumed to depend on the
-        target.
+        If the pods' labels are unknown, assume that every such Service in the target's namespace depends on the target.
         """
         labels = _pod_labels(target)
         for service in services:

@@ -57,7 +57,7 @@ def fires_on(schedule: Schedule, day: date, zone: ZoneInfo, seed: str) -> Iterat
 class IntervalSchedule(Value):
     """A schedule that runs a monkey at a fixed interval, such as ``every: 2h``.
 
-    The interval, ``period``, is elapsed time and is counted from local midnight. An interval of several days is counted
+    Runs are ``period`` apart in elapsed time, starting at local midnight each day. A period of several days is counted
     from a fixed Monday (``FIRST_DAY``).
 
     If the period is a whole number of days and midnight is outside the ``between`` window, the monkey runs when that

@@ -12,7 +12,7 @@ MINUTE = timedelta(minutes=1)
 
 
 def midnight(day: date, zone: ZoneInfo) -> datetime:
-    """Return the start of a local day in UTC."""
+    """Return the UTC time at which ``day`` starts in ``zone``."""
     return to_utc(day, time(0), zone)
 
 
@@ -34,10 +34,10 @@ def to_latest(day: date, clock: time, zone: ZoneInfo) -> datetime:
 
 
 def next_local_change(moment: datetime, zone: ZoneInfo, times: Sequence[time]) -> datetime:
-    """Return the next time after ``moment`` at which the local clock reaches midnight or one of ``times``.
+    """Return the first time after ``moment`` at which a daily window could open or close.
 
-    If a daylight saving change comes first, return the time of that change. Near such a change, the result may be
-    earlier than necessary, but never later.
+    The candidates are local midnight, the local ``times`` and any daylight saving change. Around a daylight saving
+    change, this may return a time at which nothing opens or closes, but it never skips a real boundary.
     """
     local = moment.astimezone(zone)
     # Try both folds: they are the two occurrences of an ambiguous time, and lie on either side of a skipped one.

@@ -29,12 +29,12 @@ MAX_DELAY = timedelta(seconds=10)
 A backward clock jump larger than this also causes all runs to be rescheduled.
 """
 SOON = timedelta(seconds=6)
-"""How long before each scheduled run ``Callbacks.soon`` is called."""
+"""How far in advance the scheduler calls ``Callbacks.soon``, which lets the agent prepare for a run."""
 PAUSE = timedelta(seconds=0.3)
-"""The minimum delay between scheduling a monkey's next run and calling ``Callbacks.soon`` for it.
+"""The minimum delay between scheduling a run and preparing for it (see ``SOON``).
 
-Each run is scheduled just as the previous one starts. Without this delay, the callback could slow down the run that is
-starting.
+A monkey's next run is scheduled just as its current run starts. If runs are only seconds apart, preparation for the
+next one would begin immediately without this delay, and could slow down the current one.
 """
 EARLY = timedelta(milliseconds=50)  # how early a job may start and still count as due
 HEARTBEAT_INTERVAL = 1.0  # seconds

@@ -68,7 +68,7 @@ def _parse_fraction(value: object) -> Fraction | None:
 
 
 class WorkingDays(Value):
-    """A gap between faults that ends after ``count`` working days, at the same time of day as it started."""
+    """A minimum gap of ``count`` working days between faults. The gap starts and ends at the same time of day."""
 
     count: int
 

@@ -14,16 +14,16 @@ from simian_army.core.values import Value
 from simian_army.monkeys.conformity.rule import Problem, Rule
 
 MEMBER = "aws:autoscaling:groupName"
-"""The tag that AWS sets on every instance in an Auto Scaling Group."""
+"""The tag that AWS sets on every instance in an Auto Scaling group."""
 
 OPT_IN = "simian-army/chaos"
 
 GRACE = 300
-"""The minimum health check grace period to recommend for an Auto Scaling Group, in seconds."""
+"""The minimum health check grace period to recommend for an Auto Scaling group, in seconds."""
 
 
 def check_group_zones(target: Target) -> Problem | None:
-    """Report an Auto Scaling Group whose instances are all in one zone."""
+    """Report an Auto Scaling group whose instances are all in one zone."""
     zones = _texts(target, "AvailabilityZones")
     if len(zones) != 1:
         return None
@@ -35,7 +35,7 @@ def check_group_zones(target: Target) -> Problem | None:
 
 
 def check_balancer_zones(target: Target) -> Problem | None:
-    """Report an Auto Scaling Group that uses a zone where its load balancer is not enabled.
+    """Report an Auto Scaling group that uses a zone where its load balancer is not enabled.
 
     Instances in that zone receive no traffic.
     """
@@ -54,7 +54,7 @@ def check_balancer_zones(target: Target) -> Problem | None:
 
 
 def check_launches(target: Target) -> Problem | None:
-    """Report an Auto Scaling Group whose Launch process is suspended, unless a Simian Army fault suspended it."""
+    """Report an Auto Scaling group whose Launch process is suspended, unless a Simian Army fault suspended it."""
     suspended = _texts(target, "suspended")
     if "Launch" not in suspended or HELD in target.labels:
         return None
@@ -65,7 +65,7 @@ def check_launches(target: Target) -> Problem | None:
 
 
 def check_group_health(target: Target) -> Problem | None:
-    """Report an Auto Scaling Group that ignores its load balancer's health checks."""
+    """Report an Auto Scaling group that ignores its load balancer's health checks."""
     checks = str(target.facts.get("HealthCheckType") or "").split(",")
     if not _texts(target, "TargetGroupARNs") or "ELB" in checks:
         return None
@@ -181,7 +181,7 @@ def _add_security_groups(target: Target, missing: Sequence[str]) -> str:
 
 
 def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
-    """Return the rules for Auto Scaling Groups, instances and database standbys."""
+    """Return the rules for Auto Scaling groups, instances and database standbys."""
     group = partial(Rule, kinds=("asg",), platform="aws")
     instance = partial(Rule, kinds=("instance",), platform="aws")
     database = partial(Rule, kinds=("database",), platform="aws")

@@ -1,4 +1,4 @@
-"""Rules that check whether a multi-zone Auto Scaling Group can shift away from a zone and survive without it."""
+"""Rules that check whether a multi-zone Auto Scaling group can shift away from a zone and survive without it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _ENABLED = "AvailabilityZoneImpairmentPolicy.ZonalShiftEnabled"
 
 
 def check_spread(target: Target) -> Problem | None:
-    """Report a multi-zone Auto Scaling Group that has more than half of its instances in a single zone."""
+    """Report a multi-zone Auto Scaling group that has more than half of its instances in a single zone."""
     zones = _listed(target, "AvailabilityZones")
     members = [each for each in _listed(target, "Instances") if isinstance(each, dict)]
     counts = Counter(str(each.get("AvailabilityZone")) for each in members if each.get("LifecycleState") == "InService")
@@ -37,7 +37,7 @@ def check_spread(target: Target) -> Problem | None:
 
 
 def check_zonal_shift(target: Target) -> Problem | None:
-    """Report a multi-zone Auto Scaling Group that has opted in to faults but has zonal shift disabled."""
+    """Report a multi-zone Auto Scaling group that has opted in to faults but has zonal shift disabled."""
     has_opted_in = any(target.labels.get(key) == "enabled" for key in _OPT_INS)
     if not has_opted_in or len(_listed(target, "AvailabilityZones")) < 2 or target.facts.get(_ENABLED):
         return None

@@ -11,7 +11,7 @@ from simian_army.monkeys.conformity.remedies import patch
 from simian_army.monkeys.conformity.rule import REPLICAS, Problem, Rule, replicas_of
 
 BLOCKED_DRAIN = "blocked-drain"
-"""The name of the rule that reports a PodDisruptionBudget that blocks node drains by allowing no evictions."""
+"""The name of the rule for PodDisruptionBudgets that allow no evictions, and so block node drains."""
 
 POD_QUERY = "selects"
 """The key in ``Target.facts`` that holds the label selector for a workload's pods."""

@@ -218,7 +218,7 @@ def _question(probe: Mapping[str, Any], numbers: Mapping[Any, object]) -> Mappin
 
 
 def _seconds(probe: Mapping[str, Any]) -> int:
-    """Return how many seconds a probe must keep failing to reach its failure threshold."""
+    """Return how many seconds of consecutive failures it takes for a probe to reach its failureThreshold."""
     return _number(probe, "periodSeconds", 10) * _number(probe, "failureThreshold", 3)
 
 

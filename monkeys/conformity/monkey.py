@@ -115,10 +115,10 @@ class ConformityMonkey:
         return Needs(kinds=tuple(kinds), facts=(*facts, *more, TODAY) if kinds else ())
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-        """Return the kinds of object to fetch from ``platform`` for the optional rules that are enabled.
+        """Return the kinds of object that must be fetched from ``platform`` to check the enabled optional rules.
 
-        An optional rule is enabled if the user selected it by name, or if the fleet injects faults into the kind of
-        target that the rule is for (``Rule.for_kind``). ``affected`` lists the kinds that receive faults.
+        ``affected`` lists the kinds of target that the fleet injects faults into. An optional rule is enabled if its
+        ``for_kind`` is in that list, or if the user selected the rule by name.
         """
         rules = [rule for rule in self.rules if rule.platform == platform and rule.for_kind]
         used = [rule for rule in rules if self._are_named or rule.for_kind in affected]

@@ -74,10 +74,7 @@ def describe_fault(fault: PastFault) -> str:
 
 
 def _is_spread(rule: Rule, target: Target) -> bool:
-    """Return True if some pods would survive the failure that ``rule`` is about, such as the loss of a node.
-
-    That failure is the loss of one pod, node or zone, as given by ``rule.survives``.
-    """
+    """Return True if the workload would still have pods after losing one pod, node or zone (``rule.survives``)."""
     if rule.survives == POD:
         return (replicas_of(target) or 0) > 1
     placement = placement_of(target.facts)

@@ -11,16 +11,16 @@ from simian_army.core.workload_facts import AUTOSCALERS, autoscalers_of
 from simian_army.monkeys.conformity.rule import AT_ONCE, REPLICAS, Problem, replicas_of
 
 ROLLOUT = (REPLICAS, AT_ONCE)
-"""The facts that ``change_pods`` reads."""
+"""The ``Target.facts`` keys that a rule must request in order to call ``change_pods``."""
 
 SCALING = (REPLICAS, AUTOSCALERS)
 """The ``Target.facts`` keys that a rule must request in order to call ``least_pods`` or ``more_pods``."""
 
 
 def patch(target: Target, change: Json, kind: str = "", name: str = "") -> str:
-    """Return the command that merges ``change`` into the target, or into another object in its namespace.
+    """Return the command that applies ``change`` to the target, or to another object in its namespace.
 
-    The command replaces lists rather than merging them.
+    The command uses a JSON merge patch, so a list in ``change`` replaces the existing list.
     """
     return _patch(target, change, "merge", kind, name)
 

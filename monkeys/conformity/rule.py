@@ -51,7 +51,7 @@ class Rule(Value):
     - ``facts``: the keys that the rule reads from ``Target.facts``.
     - ``unless``: rules whose remedy also fixes this problem. If one of them is reported, this rule is not.
     - ``survives``: the loss (``pod``, ``node`` or ``zone``) that a compliant workload should survive. For workloads
-      that opted in to faults, a finding reports whether a fault has proved this (see proofs.py).
+      that opted in to faults, a finding reports whether they have actually survived that loss (see proofs.py).
     - ``for_kind``: makes the rule optional. The rule is checked only if faults are configured for this kind of target,
       or if the rule is selected by name.
     """

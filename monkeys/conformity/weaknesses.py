@@ -35,9 +35,9 @@ def with_exemptions(finding: Finding, configured: Iterable[Json], today: date) -
 def exempt_weaknesses(
     workload: Target, annotations: Json, configured: Iterable[Json], today: date
 ) -> Mapping[str, str]:
-    """Return the workload's current exemptions from resilience test findings.
+    """Return the weaknesses (resilience test findings) from which the workload is currently exempt.
 
-    The result maps the name of each accepted weakness to a message that describes the exemption.
+    The result maps each weakness's name to a message that describes the exemption.
     """
     target = replace(workload, facts={ANNOTATIONS: annotations})
     findings = (

@@ -15,7 +15,7 @@ from simian_army.core.payloads import HaltData
 from simian_army.safety.halts.state import SourceState
 
 Key: TypeAlias = tuple[str, str]
-"""Identifies a halt by the name of its source and its scope."""
+"""Identifies a halt as (source name, namespace). The namespace is empty for a fleet-wide halt."""
 Details: TypeAlias = tuple[str, str, str]
 """A halt's author, reason and start time."""
 

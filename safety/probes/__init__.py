@@ -1,1 +1,1 @@
-"""Probes: health checks on metrics, alerts, web pages and nodes that run before and during a fault."""
+"""Probes: health checks that run before and during a fault. They check metrics, alerts, web pages and nodes."""

@@ -52,7 +52,7 @@ class AlertmanagerProbe(Value):
         return f"alertmanager {self.server.host}"
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return the Alertmanager query for this target, or an unknown result if a placeholder cannot be filled."""
+        """Return the Alertmanager query for the target, or an inconclusive result if a placeholder cannot be filled."""
         matchers = filled(self.where, self.matchers, target)
         if isinstance(matchers, ProbeResult):
             return matchers

@@ -56,7 +56,7 @@ class PrometheusProbe(Value):
         return f"prometheus {self.server.host}"
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
-        """Return the Prometheus query for this target, or an unknown result if a placeholder cannot be filled."""
+        """Return the Prometheus query for the target, or an inconclusive result if a placeholder cannot be filled."""
         queries = filled(self.where, (self.query,), target)
         if isinstance(queries, ProbeResult):
             return queries

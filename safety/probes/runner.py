@@ -43,7 +43,7 @@ class PendingProbe(Struct):
     done: threading.Event = field(default_factory=threading.Event)
 
     def carry_out(self) -> ProbeResult:
-        """Run the check, turning any error into an unknown result."""
+        """Run the check, turning any error into an inconclusive result."""
         try:
             return self.request.ask()
         except SimianError as error:
@@ -88,7 +88,7 @@ class ProbeRunner(Struct):
             self._waiting.clear()
 
     def _fresh(self, request: ProbeRequest) -> ProbeResult | PendingProbe:
-        """Return the cached result if it is at most ``FRESH`` seconds old. Otherwise, return the pending check."""
+        """Return the cached result if it is at most ``FRESH`` seconds old, or else a check to wait for."""
         now = self.clock.monotonic()
         with self._lock:
             cached = self._results.get(request.key)
@@ -97,9 +97,10 @@ class ProbeRunner(Struct):
         return self._begin(request, now)
 
     def _kept(self, request: ProbeRequest) -> ProbeResult | PendingProbe:
-        """Return the cached result, and start the next check if it is due.
+        """Return the cached result, and start a background check if the result is due for a refresh.
 
-        Return the pending check instead if it has timed out, or if there is no result from the last ``KEPT`` seconds.
+        If there is no result from the last ``KEPT`` seconds, or the background check has timed out, return that check
+        instead of a result.
         """
         now = self.clock.monotonic()
         with self._lock:

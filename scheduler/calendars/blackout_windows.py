@@ -214,7 +214,7 @@ def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: Zone
 def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
     """Return whether all conditions are true.
 
-    If a condition raises CalendarError, the error propagates only if none of the other conditions is false.
+    A CalendarError from one condition propagates unless another condition is false, which decides the result anyway.
     """
     return not _any_is(conditions, value=False)
 
@@ -222,7 +222,7 @@ def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
 def _any_true(conditions: Iterable[Callable[[], bool]]) -> bool:
     """Return whether any condition is true.
 
-    If a condition raises CalendarError, the error propagates only if none of the other conditions is true.
+    A CalendarError from one condition propagates unless another condition is true, which decides the result anyway.
     """
     return _any_is(conditions, value=True)
 

@@ -1,4 +1,4 @@
-"""Record the analysis of a failed run, which unblocks faults and releases for the affected workloads."""
+"""Record the analysis of a failed run, so that the affected workloads can receive faults and be released again."""
 
 from __future__ import annotations
 
@@ -45,9 +45,9 @@ def blocking_faults(context: Context) -> list[Attempt]:
 
 
 def _notifying(context: Context, note: Callable[[str], None]) -> AbstractContextManager[None]:
-    """Return a context manager that sends the notifications about a newly recorded analysis.
+    """Return a context manager that sends notifications about the analysis recorded in its ``with`` block.
 
-    If an agent is running, the context manager does nothing, because the agent sends them.
+    It does nothing if an agent is running, because the agent sends the notifications itself.
     """
     if not any(Phase.ANALYSED in notice.on for notice in context.loaded.settings.notices):
         return nullcontext()

@@ -147,10 +147,10 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 
 
 def _is_held(context: Context, intent: AuditEvent) -> bool:
-    """Return whether a fault from an earlier ledger may still be active.
+    """Return whether a fault that an earlier ledger shows as active may still be active.
 
-    The revert may be recorded in the current ledger, so that ledger is checked too. An agent can find and revert a
-    fault without the earlier ledger, using a watchdog record or the annotation or tag on the target.
+    An agent may have found the fault since then, through a watchdog record or an annotation or tag on the target, and
+    reverted it. That revert would be recorded in the current ledger, so this function looks for it there.
     """
     if not IntentData.of(intent).is_held or intent.embedded != context.loaded.settings.platforms.embedded:
         return False
