@@ -1,6 +1,6 @@
 """Filter out the targets that are not eligible for a fault, for example because they have not opted in.
 
-This is step 2 of a monkey's run. It uses only the guards that can decide from the target alone.
+This is step 2 of a monkey's run (see ``engine.py``). It uses only the guards that can decide from the target alone.
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ def _is_refused_by_owner(denial: Verdict, target: Target) -> bool:
 
 
 def affects(options: FaultOptions, target: Target) -> bool:
-    """Return whether the fault that ``options`` describes supports this type of target, such as a Kubernetes pod."""
+    """Return whether a fault with these ``options`` supports this type of target, such as a Kubernetes pod."""
     return options.platform == target.platform and target.kind in options.target_kinds
 
 

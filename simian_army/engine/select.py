@@ -1,7 +1,7 @@
 """Choose faults and targets at random. The same seed and candidates always give the same choice.
 
-This is step 3 of a monkey's run. A monkey normally selects from one pool of all eligible targets. If it has a pace,
-such as one fault per group every five days, it selects from each group separately.
+This is step 3 of a monkey's run (see ``engine.py``). A monkey normally selects from one pool of all eligible targets.
+If it has a pace, such as one fault per group every five days, it selects from each group separately.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class Selection(Value):
 
     - ``candidates``: the targets that were found, and those among them that are currently eligible.
     - ``due``: the groups that have priority because they have gone too long without a fault.
-    - ``exposure``: the target limit set by the monkey's current stage.
+    - ``exposure``: the current limit on the number of targets, for a monkey that ramps up in stages.
     - ``rates``: each group's average number of faults per run; None if faults are spread evenly over all targets.
     - ``announced``: if the run is limited to the workloads whose owners were notified, the names of those workloads.
     """
@@ -141,7 +141,7 @@ class SelectedFaults:
     """Iterates over a run's proposed faults, and stops once the guards have allowed as many as the run needs.
 
     After checking each fault, call ``count`` to report whether it was allowed. Faults are generated lazily, because
-    putting ten thousand targets in order up front would be slow.
+    ordering ten thousand targets in advance would be slow.
     """
 
     def __init__(self, selection: Selection) -> None:

@@ -57,8 +57,8 @@ class DayOptions(Value):
 class RunnerDependencies(Value):
     """The factories that create a game day's step executor and steady-state monitors.
 
-    ``not_reverted`` returns the number of faults that are still active at the end. A context manager provides this
-    object, and ``not_reverted`` is called after that context has exited.
+    ``not_reverted`` returns the number of faults that are still active at the end. It is called after the context
+    manager that provided these dependencies (see ``OpenDependencies``) has exited.
     """
 
     executor: Callable[[GameDayLog], StepExecutor]
@@ -92,8 +92,8 @@ class DayLeader(Value):
 
         Raises:
             AlreadyLed: another process is leading the game day, or has taken it over.
-            SimianError: the game day could not start. However, if ``on_begin`` has already been called, the game day
-                did start, and is left as if its leader had crashed.
+            SimianError: the game day could not start or continue. If it had already started (``options.on_begin`` was
+                called), it is left unfinished, as after a crash.
         """
         log = self.log
         if options.from_step is not None and not 1 <= options.from_step <= len(plan.steps):
@@ -210,7 +210,10 @@ def _steps(
 
 
 class _StopOrder(Value):
-    """Watches for the stop command, which must also interrupt slow operations such as a node drain."""
+    """Polls the ledger for a stop command, and sets the ``stop`` event when one arrives.
+
+    This lets the command interrupt a slow operation, such as a node drain.
+    """
 
     log: GameDayLog
     day: str

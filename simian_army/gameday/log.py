@@ -133,7 +133,7 @@ class GameDayLog(Value):
     def start(self, plan: GameDayPlan, first: int = 1, lock: DayStartData | None = None) -> GameDayProgress:
         """Record that a game day is starting at step ``first``.
 
-        ``lock`` identifies the lock that this process holds, so that other processes can check that it is still alive.
+        ``lock`` identifies the lock that this process holds, which shows other processes that this one is still alive.
 
         Raises:
             AlreadyLed: another process has just started the game day.
@@ -229,7 +229,10 @@ class GameDayLog(Value):
             self.decide(day.id, wait)
 
     def note(self, day: GameDayProgress, text: str) -> None:
-        """Record a progress note for watchers. Errors are ignored, because a revert must not wait for a note."""
+        """Record a progress message, such as "reverting ...", for users who are watching the game day.
+
+        Errors are ignored, so that a failure to record the message cannot prevent a revert.
+        """
         with suppress(SimianError):
             self._write(day, NoteData(what=NOTED, note=text))
 

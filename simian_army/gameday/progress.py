@@ -305,9 +305,9 @@ def _end_step(day: GameDayProgress, event: AuditEvent) -> None:
 
 
 def _keep_pass(day: GameDayProgress, number: int) -> bool:
-    """Restore a step's earlier passing attempt, and return True if one was restored.
+    """Make a step's last passing attempt its current result again, and return whether anything changed.
 
-    A rerun that ends without a result does not invalidate an earlier pass.
+    If a step passed and a user repeated it, the pass still counts when the rerun ends without a result.
     """
     step = day.step(number)
     passed = next((each for each in reversed(step.other_tries) if each.state == DONE), None)

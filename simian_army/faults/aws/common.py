@@ -1,4 +1,4 @@
-"""Shared code for AWS faults: a base class for one-time faults, and helpers that check and tag their targets."""
+"""Shared code for AWS faults: a base class for momentary faults, and helpers that check and tag their targets."""
 
 from __future__ import annotations
 

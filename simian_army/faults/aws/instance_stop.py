@@ -44,7 +44,10 @@ _STOPPED_ON_PURPOSE = (
     "Client.UserInitiatedShutdown",
     "Server.ScheduledStop",
 )
-"""The ``StateReason`` codes for a deliberate stop. Any other code means that AWS failed to start the instance."""
+"""The ``StateReason`` codes for a deliberate stop.
+
+If a stopped instance has any other code, the revert concludes that AWS tried to start it and failed.
+"""
 
 _STARTED = "started"
 _UNSCHEDULED, _NO_SCHEDULE = "schedule removed", "no schedule left"
@@ -222,7 +225,10 @@ class InstanceStop(Value):
         return lambda _target: None
 
     def _step_of_many(self, revert: _Revert, obj: Json | None, start: Start) -> Evidence | None:
-        """Perform the next step of one revert. An error is returned as a result, so that other reverts continue."""
+        """Take the next step of one revert in a batch.
+
+        Any error other than ``Throttled`` is returned as a failed result, so that the other reverts can continue.
+        """
         try:
             if obj is None:  # it is gone, or cannot be read
                 return self.revert(revert.fault, revert.mark)
@@ -289,7 +295,11 @@ class InstanceStop(Value):
         return self.port.has_mark(obj, revert.mark) or (_state(obj) == "stopped" and not self.port.describe_marks(obj))
 
     def _start(self, revert: _Revert, obj: Json, start: Start) -> Evidence | None:
-        """Start the stopped instance. Return the revert's result if this attempt has no further steps."""
+        """Start the stopped instance, unless this revert attempt has already done so or another fault is active on it.
+
+        Return None if the caller should read the instance again to check that it started. Otherwise, return the result
+        of the attempt.
+        """
         if _STARTED in revert.steps:
             return _under_way(revert.steps)
         if not self._must_start(revert, obj):
@@ -307,7 +317,7 @@ class InstanceStop(Value):
         return None
 
     def _unmark(self, revert: _Revert, obj: Json, start: Start) -> Evidence | None:
-        """Finish the revert of a running instance by deleting its restart schedule and the tags that mark the fault.
+        """Finish a revert once the instance is running: delete its restart schedule and the tags that mark the fault.
 
         Return None right after removing the tags, so that the caller reads the instance again to verify the removal.
         """

@@ -29,7 +29,8 @@ _IGNORED_BY_AUTOSCALER = (
 )
 """Key prefixes of the taints that the cluster autoscaler ignores.
 
-When it plans a scale-up, the autoscaler assumes that new nodes would inherit all other taints of an existing node.
+The fault's default key has one of these prefixes. Without one, the autoscaler would assume that new nodes have
+the taint too, because it uses an existing node as its template when it plans a scale-up.
 """
 
 TAINT_KEY = f"{_IGNORED_BY_AUTOSCALER[0]}/simian-army"

@@ -1,4 +1,4 @@
-"""The ``exec`` fault: run a command from the configuration in a container."""
+"""The ``exec`` fault: run a user-defined command in a container."""
 
 from __future__ import annotations
 

@@ -127,10 +127,9 @@ class ScaleDown(FieldFault):
     check_params = _wanted
 
     def _terminating_pods(self, fault: Fault) -> int:
-        """Count a StatefulSet's terminating pods.
+        """Count a StatefulSet's terminating pods. Return 0 for a Deployment, whose status already excludes such pods.
 
         A StatefulSet removes pods one at a time, and counts them in its status until they are gone.
-        A Deployment's status does not count terminating pods.
         """
         if fault.target.kind != "statefulset":
             return 0
@@ -140,7 +139,8 @@ class ScaleDown(FieldFault):
     def _expect_no_autoscaler(self, fault: Fault, new_replicas: int) -> None:
         """Refuse if an autoscaler would immediately scale the workload back up.
 
-        A HorizontalPodAutoscaler is inactive while a workload has zero replicas, but KEDA scales up from zero.
+        Scaling to zero is allowed, because it deactivates a HorizontalPodAutoscaler. The exception is a workload
+        managed by KEDA, which scales up from zero.
         """
         for autoscaler in self.port.list_namespace("horizontalpodautoscaler", fault.target.scope):
             scaled = value_at(autoscaler, ("spec", "scaleTargetRef")) or {}

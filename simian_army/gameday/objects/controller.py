@@ -64,8 +64,8 @@ class Controller(Struct):
 
     - ``_queue``: the objects from the last listing that have not been processed yet.
     - ``_counts``: the number of objects in each namespace.
-    - ``_unended``: the ID of each namespace's latest game day, kept until that game day is known to have ended. No
-      earlier game day can still be open.
+    - ``_unended``: the ID of each namespace's latest game day, kept until that game day is known to have ended. One ID
+      is enough, because a namespace runs only one game day at a time.
     - ``_answers``: responses to the commands that users send with the ``simian-army/order`` annotation, by object UID.
       Each response is stored until it has been written to the object's status.
     - ``_troubles``, ``_earlier_troubles``: the problems logged since the last listing, and those logged before it.

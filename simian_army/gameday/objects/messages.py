@@ -1,7 +1,7 @@
 """Describe a step's result for a GameDay object's status, which the users of its namespace (tenants) can read.
 
-The reasons in the ledger are meant for the fleet's operators, and may name workloads in other namespaces, servers,
-queries and people. Ledger text is therefore reused only if it is known to concern this namespace alone. The report has
+The reasons in the ledger are meant for the fleet's operators, and may name people, servers, queries, and workloads in
+other namespaces. Ledger text is therefore reused only if it is known to concern this namespace alone. The report has
 the full details.
 """
 

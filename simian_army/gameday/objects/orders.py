@@ -1,8 +1,8 @@
 """Commands given through an annotation on a GameDay resource, such as ``skip/day-abc.57``.
 
-Each command includes a token that identifies the state it applies to. A command therefore takes effect only once, even
-if the annotation stays in place or a GitOps tool writes it again. Commands never change the spec, which is managed in
-Git.
+The part after the slash is a token that ties the command to the game day's current state. A command therefore takes
+effect only once, even if the annotation stays in place or a GitOps tool writes it again. Commands never change the
+spec, which is managed in Git.
 """
 
 from __future__ import annotations

@@ -68,9 +68,9 @@ class Outlook(Value):
 def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Status, now: datetime) -> Outlook:
     """Work out a GameDay resource's new status, and whether its game day should start now.
 
-    ``last`` is the latest attempt to start the object's current generation, according to the ledger, and ``past`` is
-    the status that resulted from it. The status stored on the object never causes a game day to start. It can prevent
-    one from starting, though, so that a game day does not run a second time if the ledger is lost.
+    ``last`` is the latest start attempt that the ledger has for the object's current generation, and ``past`` is the
+    status that resulted from that attempt. The status stored on the object never causes a game day to start. It can
+    prevent one from starting, though, so that a game day does not run a second time if the ledger is lost.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:

@@ -105,7 +105,8 @@ def with_conditions(status: Status, before: Status, spec: Json, now: datetime) -
     """Return the status with its conditions set. A condition unchanged since ``before`` keeps its transition time.
 
     ``Reconciling`` and ``Stalled`` follow the kstatus convention, which Flux uses, and are present only while true.
-    Like a CronJob, a scheduled or suspended object never blocks a GitOps sync, unless the object is invalid.
+    A valid GameDay that is scheduled or suspended gets neither condition, so, like a CronJob, it never blocks a GitOps
+    sync.
     """
     phase, is_invalid = str(status.phase), status.phase == "Invalid"
     runs_once = not (spec.get("schedule") or spec.get("suspend"))

@@ -117,8 +117,9 @@ def last(events: Sequence[Event], *phrases: str) -> Event | None:
 
 
 def beginning(events: Sequence[Event], now: datetime) -> str:
-    """Return the earliest timestamp (ISO 8601) that an AWS event can have if it belongs to a failover starting now.
+    """Return the cut-off time (ISO 8601) that separates the AWS events of a failover starting now from older events.
 
-    The cut-off is slightly before ``now`` to allow for clock skew, but never before the latest of the past ``events``.
+    The cut-off is slightly before ``now``, to allow for clock skew. If any of the existing ``events`` is more recent
+    than that, the time of the latest one is used instead.
     """
     return max([now - _SKEW, *(event.at for event in events)]).isoformat()

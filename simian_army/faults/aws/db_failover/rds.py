@@ -62,8 +62,8 @@ class _RdsFailover(Failover):
     def _unchanged(self, events: Sequence[Event], writer: str, state: str, *, is_at_rest: bool) -> Evidence:
         """Build the result for a failover that AWS has abandoned or not finished yet, so the writer is unchanged.
 
-        ``writer`` and ``state`` are phrases for the message, which describe the current writer and the database's
-        status. ``is_at_rest`` is True if the database is available.
+        ``writer`` and ``state`` describe the current writer and the database's status in the result's message.
+        ``is_at_rest`` is True if the database is available.
         """
         if given_up := last(events, *_GIVEN_UP):
             return Evidence(holds=False, detail=f"{writer}, and AWS reports: {given_up.message.rstrip('.')}")

@@ -1,8 +1,8 @@
 """Check the databases and caches that an FIS experiment targets, in the same way as the ``db-failover`` fault does.
 
 FIS reports an RDS action as complete as soon as RDS accepts the request, but the failover starts later, or may never
-start. This module therefore records the writer before the experiment starts, and checks afterwards that the writer has
-changed.
+start. This module therefore records which instance is the writer before the experiment starts, and checks afterwards
+that the writer has changed.
 """
 
 from __future__ import annotations

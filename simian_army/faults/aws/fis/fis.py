@@ -220,7 +220,7 @@ class Fis(Value):
         return Evidence(holds=True, detail=detail, ending=ending if is_over else "")
 
     def _is_effect_pending(self, fault: Fault, start: _Start, experiment: Experiment) -> bool:
-        """Return whether a completed experiment may still take effect, which makes it too early to check recovery."""
+        """Return whether it is too early to check recovery, because a completed experiment's effects may be delayed."""
         if _reboots_instances(experiment) or self._is_loss_unnoticed(fault, experiment, start.chosen or {}):
             return True
         # If RDS has abandoned a failover, there is nothing to wait for, and the revert reports it.
@@ -347,8 +347,8 @@ _HASH = 8  # characters
 def _reboots_instances(experiment: Experiment) -> bool:
     """Return whether the experiment reboots instances, in which case the fault must stay active until its deadline.
 
-    FIS merely requests the reboot, and EC2 reports the instance as running throughout. Only the steady-state checks can
-    therefore show the reboot's effect.
+    FIS merely requests the reboot, and EC2 reports the instance as running throughout, so there is no way to see when
+    the reboot ends. Its effect shows only in the steady-state checks.
     """
     template = experiment.template
     return template is not None and any(action.action_id == REBOOT for action in template.actions.values())

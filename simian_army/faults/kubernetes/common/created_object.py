@@ -32,8 +32,8 @@ class CreatedObject(Value):
     def undo(self) -> dict[str, Any]:
         """Return the undo data, which identifies both the created object and the fault's target.
 
-        The fault's mark (a signed annotation) is stored on the created object, but verifying its signature requires the
-        target's identity.
+        The target is included because it is needed to verify the fault's mark, a signed annotation on the created
+        object.
 
         Raises:
             Refused: an object with this name already exists.
@@ -97,7 +97,7 @@ class CreatedObject(Value):
         return Evidence(holds=False, detail=f"the {self.kind} still exists after {TRIES} delete requests; try again")
 
     def _is_ours(self, obj: Json) -> bool:
-        """Return True if we created ``obj``, but the label and annotation that mark the fault have been removed.
+        """Return whether ``obj`` is an object that the fault created and that has lost its mark (label and annotation).
 
         Such an object is recognised by its owner reference, which points to the fault's target.
         """

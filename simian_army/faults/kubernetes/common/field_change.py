@@ -67,7 +67,8 @@ class FieldChange(Value):
         Return None if the two changes cannot be separated.
 
         `kubectl apply` and `kubectl patch` merge their keys into an existing map, so the keys that the fault added can
-        survive an edit. They must be removed: a selector that kept one of our labels would match no pod.
+        survive an edit. Those keys must be removed. For example, a Service would match no pod if its selector kept a
+        label that the fault added.
         """
         if not isinstance(value, dict) or not isinstance(self.after, dict):
             return value

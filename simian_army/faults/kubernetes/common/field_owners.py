@@ -1,8 +1,8 @@
 """Restore a field's ownership in ``metadata.managedFields`` after we have written to it.
 
 Writing a field makes the writer its owner, and restoring the old value does not restore the old owner. The next Helm
-release or server-side apply would then conflict with our field manager. A write that changes only ``managedFields``
-does not take ownership of anything.
+release or server-side apply would then conflict with our field manager. To prevent this, we restore the old owner in a
+separate write that changes only ``managedFields``, and so takes ownership of nothing.
 """
 
 from __future__ import annotations

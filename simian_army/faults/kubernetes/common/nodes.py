@@ -118,14 +118,14 @@ Without them, a node that has had no pods for ten minutes is considered unneeded
 
 
 _ADDED = "simian-army/keeps-node"
-"""The node annotation in which the fault records which scale-down protection annotations it added.
+"""A node annotation that lists the autoscaler annotations (``_KEEP_NODE``) that the fault added.
 
 The revert uses this list to remove them even if the fault's signed annotation (its mark) has been deleted. Watchdogs
 from earlier releases also depend on it.
 """
 
 UNDO_ANNOTATIONS = {"annotations": "the annotations that the fault adds so that autoscalers do not remove the node"}
-"""The help text for the ``annotations`` key in a node fault's undo data. ``annotations_to_add`` computes its value."""
+"""The help text for the ``annotations`` key in a node fault's undo data. See ``annotations_to_add``."""
 
 
 def annotations_to_add(node: Json) -> list[str]:

@@ -1,7 +1,8 @@
 """Remove a fault's change from text that another writer has since edited, such as a configuration file.
 
-This works like ``patch --reverse``: changed lines are recognised by their content, with as much context as makes them
-unique. A merge by position, as in diff3, would restore a line to the wrong section if two sections had been swapped.
+This works like ``patch --reverse``: changed lines are recognised by their content, plus enough surrounding lines to
+make the match unique. A merge by position, as in diff3, would restore a line to the wrong section if two sections had
+been swapped.
 """
 
 from __future__ import annotations

@@ -135,7 +135,7 @@ def unreadable(found: Found, resources: Iterable[str], namespace: str, question:
 
 
 def network_endpoint_groups(annotations: Mapping[str, str]) -> Iterator[str]:
-    """Yield the names of the Service annotations that show that a Google Cloud load balancer targets pods directly."""
+    """Yield the name of each Service annotation that indicates a Google Cloud load balancer targeting pods directly."""
     for name, field in _GROUPS.items():
         try:
             ports = set(json.loads(annotations.get(name) or "{}").get(field) or ())
@@ -146,7 +146,7 @@ def network_endpoint_groups(annotations: Mapping[str, str]) -> Iterator[str]:
 
 
 def _is_for_pods(binding: Route) -> bool:
-    """Return whether a binding (see ``BINDINGS``) registers pods rather than nodes.
+    """Return whether a load balancer binding, such as a TargetGroupBinding, registers pods rather than nodes.
 
     If the controller has not set the target type yet, the binding is assumed to register pods.
     """
@@ -204,7 +204,7 @@ def monitor_warnings(port: KubernetesServicePort, service: Json) -> Iterator[str
 
 
 def _selects(monitor: Json, service: Json) -> bool:
-    """Return whether a monitor selects the Service. An invalid selector is assumed to match."""
+    """Return whether a ServiceMonitor or equivalent selects the Service. An invalid selector is assumed to match."""
     metadata, namespaces = service["metadata"], value_at(monitor, ("spec", "namespaceSelector")) or {}
     names = namespaces.get("matchNames") or [monitor["metadata"]["namespace"]]
     if namespaces.get("any") is not True and metadata["namespace"] not in names:

@@ -109,7 +109,7 @@ def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int)
 
 
 def _why(policies: Sequence[Json], direction: str, traffic: Traffic) -> str:
-    """Return a hint that explains that some network plugins do not apply ``ipBlock`` rules to pods.
+    """Return a hint that some network plugins do not apply ``ipBlock`` rules to pods.
 
     Return an empty string if none of the policies has an ``ipBlock`` rule for this traffic.
     """

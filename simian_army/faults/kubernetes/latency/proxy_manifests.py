@@ -37,7 +37,7 @@ _NO_MESH_ANNOTATIONS = {"linkerd.io/inject": "disabled"}
 """Annotations that stop a service mesh from injecting its sidecar in namespaces where injection is the default."""
 
 _MOVABLE = {"cluster-autoscaler.kubernetes.io/safe-to-evict": "true"}
-"""The annotation that lets the cluster autoscaler evict a proxy pod, whose local volume would otherwise prevent it."""
+"""The annotation that lets the cluster autoscaler evict a proxy pod even though the pod has a local volume."""
 
 TAKEN_LABELS = frozenset({*MANAGED, OPT_OUT, *_NO_MESH_LABELS, "pod-template-hash"})
 """Labels that are always set on proxy pods, and whose values cannot be overridden."""

@@ -56,7 +56,7 @@ PERMISSIONS = (
 """
 
 READY_WITHIN = 60.0
-"""Seconds that both pods have to become ready."""
+"""The maximum time to wait for both proxy pods to become ready, in seconds."""
 
 LAST_MEASUREMENT = 10.0
 """Seconds to wait for the final latency measurement after a fault ends."""
@@ -155,9 +155,10 @@ class ProxyPods(Value):
         return self._read(self._pods())
 
     def end(self, mark: Mark) -> Reports:
-        """Notify the pods, once, that the Service has stopped routing to them, and return their status reports.
+        """Notify the proxy pods that the Service has stopped routing to them, and return their status reports.
 
-        Terminating pods are included, because another process may be reverting the same fault.
+        Each pod is notified only once. Reports are also read from terminating pods, because another process that is
+        reverting the same fault may already have deleted them.
         """
         pods = [pod for pod in self._all_pods() if _annotation(pod, CREATED_FOR) == to_text(mark)]
         to_notify = [pod for pod in pods if not _annotation(pod, ENDING) and not is_terminating(pod)]
@@ -247,7 +248,10 @@ class ProxyPods(Value):
         return [result for result in results if isinstance(result, SimianError)]
 
     def _is_recent(self, time: str) -> bool:
-        """Return whether the timestamp ``time`` is recent enough that a final measurement may still arrive."""
+        """Return whether a pod that was notified of the fault's end at ``time`` may still be measuring latency.
+
+        After the notification, a pod has ``LAST_MEASUREMENT`` seconds to report its final measurement.
+        """
         try:
             seconds = (self.port.clock.now() - datetime.fromisoformat(time)).total_seconds()
         except (ValueError, TypeError):

@@ -171,11 +171,11 @@ _HIDDEN: Mapping[str, str] = {
 """The toxic types that cannot be detected from successful probe requests, mapped to an explanation for the user."""
 
 _SURE = 15
-"""How many samples are needed to conclude that a toxic is not working, if it affects only some connections.
+"""The number of affected probe requests needed to conclude that a toxic (a toxiproxy effect) is not working.
 
-This counts only the probe requests that the toxic should affect, so a toxic that applies to half of all connections
-needs 30 requests. At this size, the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in 1,000
-for jitter.
+This applies to toxics that affect only some connections. For example, if a toxic affects half of them, the probe needs
+30 responses in total. With that many, the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in
+1,000 for jitter.
 """
 
 

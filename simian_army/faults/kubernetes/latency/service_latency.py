@@ -28,7 +28,7 @@ from simian_army.sidecar.messages import SidecarSpec
 
 _SELECTOR = ("spec", "selector")
 _COPIED = ("name", "port", "protocol", "targetPort", "appProtocol")
-"""The port fields that are copied to the helper Service. A nodePort cannot be shared between Services."""
+"""The port fields that are copied to the helper Service. ``nodePort`` is omitted, since Services cannot share one."""
 
 
 class ServiceLatency(ProxyFault):

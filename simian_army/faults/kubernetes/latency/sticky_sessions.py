@@ -1,8 +1,10 @@
-"""Detect sticky sessions, which pin each client to one pod. Proxy pods cannot preserve them.
+"""Detect sticky sessions, which pin each client to one pod. A latency fault's proxy pods cannot preserve them.
+
+During the fault, the proxy pods are the Service's endpoints. A gateway would therefore pin each client to a proxy pod,
+which forwards to any backend.
 
 ``GATEWAYS`` are the resources that route external clients to pods, and ``POLICIES`` are the resources that configure
-how a gateway chooses a pod. Gateways read the Service's endpoints, so they would pin a client to a proxy pod, which
-forwards to any backend.
+how a gateway chooses a pod.
 """
 
 from __future__ import annotations

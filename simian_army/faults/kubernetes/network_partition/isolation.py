@@ -138,8 +138,8 @@ def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
 
     ``enforcer`` names the DaemonSet as NAMESPACE/NAME. If it is empty, the known plugins are tried.
 
-    The DaemonSet must be ready on all of its nodes, not just the target's node, because checking the pod on that one
-    node would need more permissions. A DaemonSet that we are not allowed to read counts as missing.
+    The DaemonSet must be ready on all of its nodes, not just the target's node, because checking an individual
+    DaemonSet pod would need more permissions. A DaemonSet that we are not allowed to read counts as missing.
     """
     namespace, _, name = enforcer.partition("/")
     wanted = {namespace: frozenset({name})} if enforcer else KNOWN_ENFORCERS

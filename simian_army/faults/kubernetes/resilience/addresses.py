@@ -62,8 +62,8 @@ class Endpoint(Value):
 class Dependency(Value):
     """A service that the workload depends on.
 
-    ``aliases`` are the host names that the workload may use for the service. The test pod's sidecar receives those
-    connections, and forwards them to the real service at ``upstream``.
+    ``aliases`` are the host names that the workload may use for the service. Connections to these names go to the test
+    pod's sidecar, which forwards them to the real service at ``upstream``.
 
     ``problem`` is the reason that the dependency cannot be tested, or empty if it can.
     """

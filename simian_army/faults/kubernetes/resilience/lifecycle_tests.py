@@ -22,9 +22,9 @@ WARM_UP_LIMIT, CLIENT_ERROR_LIMIT = 60.0, 15.0
 BASELINE = 3.0
 LONGEST_GRACE = 60
 LOG_DELAYS = (3.0, 6.0, 12.0, 24.0)
-"""The delays, in seconds, that the shutdown test allows for the sidecar's log lines to reach us.
+"""How far the sidecar's log may lag during the shutdown test, in seconds, for each successive attempt.
 
-The test starts with the smallest value, and retries with the next one if the log lags by more than that.
+If the log lags by more than the current value, the test restarts its traffic and tries the next one.
 """
 
 ENOUGH = 3
@@ -170,8 +170,9 @@ def start_last_requests(pod: RunningPod, drain: float) -> float:
     """Start the traffic for the shutdown test, and return the current time on the node.
 
     The sidecar sends requests for slightly longer than ``drain`` seconds and then stops, as real traffic does after a
-    pod is deleted. Otherwise, some servers would never exit. The sidecar must be given the duration in advance, because
-    it reads its instructions from a volume, and the kubelet does not update a terminating pod's volumes.
+    pod is deleted. Some servers would never exit if the requests continued. The sidecar must be given the duration in
+    advance, because it reads its instructions from a volume, and the kubelet does not update a terminating pod's
+    volumes.
 
     Raises:
         NotTested: requests fail, or the sidecar's reports keep arriving too late.

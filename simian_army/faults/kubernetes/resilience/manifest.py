@@ -154,8 +154,9 @@ def _moved(port: int) -> int:
 def _move_port(spec: Json, dependency: Dependency, port: int) -> bool:
     """Make the application connect to the dependency on a different port. Return whether ``spec`` was changed.
 
-    This rewrites the dependency's ``host:port`` in commands, arguments and environment variables. It is needed if the
-    application itself listens on that port, because the sidecar that proxies the dependency cannot bind it too.
+    This rewrites the dependency's ``host:port`` in commands, arguments and environment variables. The sidecar normally
+    proxies the dependency on the original ``port``, but cannot do so if the application itself listens on the same
+    port.
     """
     address = re.compile(rf"(?<![-\w.])({'|'.join(map(re.escape, dependency.aliases))}):{port}(?![0-9])")
     before = deepcopy(spec)

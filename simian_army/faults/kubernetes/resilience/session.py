@@ -49,7 +49,7 @@ _CANNOT_TEST = (NotTested, Refused, PlatformError)
 class ResiliencePlan(Value):
     """The tests planned for one workload. ``report`` is the initial report, in which no test has a result yet.
 
-    ``exempt`` maps each weakness that the workload is exempt from to the text of the exemption.
+    ``exempt`` holds the text of each of the workload's exemptions, keyed by weakness.
     """
 
     workload: Workload
@@ -60,9 +60,9 @@ class ResiliencePlan(Value):
 
     @property
     def first_dependency(self) -> Dependency | None:
-        """The dependency to route through the first test pod's sidecar, if the plan has only dependency tests.
+        """The dependency to test on the first test pod, or None if no dependency can be tested.
 
-        This is None if the plan includes a startup or shutdown test, or if no dependency can be tested.
+        This is also None if the plan includes a startup or shutdown test, because that test uses the first pod.
         """
         if any(test.name != DEPENDENCY for test in self.report.tests):
             return None

@@ -1,4 +1,4 @@
-"""The interface through which ``route-fault`` reads a routing custom resource and the pods behind its Services.
+"""The interface through which ``route-fault`` reads a custom resource's routes and finds the pods behind them.
 
 ``virtual_service.py`` and ``backend_traffic_policy.py`` each implement it for one kind of resource.
 """
