@@ -39,7 +39,7 @@ class Scene(RenamedValue):
     """Everything that a guard can see about one fault.
 
     - ``now``: the current time, as a timezone-aware datetime in UTC. ``fleet``: the fleet's name.
-    - ``use``, ``entry``: the name of the monkey's plug-in, and the monkey's name in the configuration.
+    - ``use``: the name of the monkey's plug-in. ``entry``: the monkey's name in the configuration.
     - ``fault``: the proposed fault, with its target.
     - ``peers``: the pods or instances found in the target's group, including the target.
     - ``recent``: the faults of the last few days, from the ledger.
@@ -91,8 +91,8 @@ class Guard(Protocol):
 class Monkey(Protocol):
     """Proposes faults for targets. A monkey does no I/O, reads no clock, and takes all randomness from ``rng``.
 
-    ``candidates`` are the eligible targets. ``propose`` yields a fault for each of them, in random order; the first
-    ``want`` that all guards allow are injected.
+    ``candidates`` are the eligible targets. ``want`` returns how many faults to inject, and ``propose`` yields a fault
+    for each candidate, in random order. The engine injects those that all guards allow, up to that number.
     """
 
     @property
@@ -255,7 +255,7 @@ class AnnouncedScope(Guard, Protocol):
 
     @property
     def names(self) -> Sequence[str]:
-        """The names of the announced workloads, for messages."""
+        """The names of the workloads whose owners were warned of a fault, for use in messages."""
         ...
 
     def includes(self, target: Target) -> bool:
@@ -378,8 +378,8 @@ class Notice(PublicValue):
 
     ``severity`` is ``info``, ``warning`` or ``error``. ``facts`` describes the event in machine-readable form, with the
     keys fleet, phase, run, monkey, target, owners, fault, at (ISO time), actor, dry_run and embedded. For a failed
-    rollout it also has ``rollout``, the same payload that is sent to the hook in the ``immune`` section of the
-    configuration.
+    rollout it also has ``rollout``, which holds the same payload that is sent to the rollout hook (configured under
+    ``immune``).
     """
 
     title: str
@@ -406,6 +406,7 @@ class Checked(Protocol):
     def wrong(self) -> Sequence[tuple[str, str, str]]:
         """Return the configuration problems that prevent this notifier from sending.
 
-        Each problem is a tuple of the key under ``with``, a message and a suggestion.
+        Each problem is a ``(key, message, suggestion)`` tuple, where ``key`` names the invalid setting in the
+        notifier's ``with`` section.
         """
         ...

@@ -16,7 +16,7 @@ RESILIENCE = "resilience"
 """The name of the monkey that runs resilience tests. Workloads opt in with the label ``simian-army/resilience``."""
 
 STARTUP, SHUTDOWN, DEPENDENCY = "startup", "shutdown", "dependency"
-"""The names of the tests."""
+"""The names of the three resilience tests."""
 
 LAST_TEST = "last-test"
 """The key in ``Target.facts`` for the time of a workload's last resilience test and the revision that was tested.
@@ -59,7 +59,7 @@ class WeaknessId(StrEnum):
 
 
 class VerifiedPatch(Value):
-    """A patch that is known to fix a workload's weakness, because the failed test passed with the patch applied.
+    """A patch that is known to fix a workload's weakness: the test was repeated with the patch applied, and passed.
 
     ``operations`` is a JSON patch, ``manifest`` shows the same change as a part of the manifest, and ``verified``
     describes what the repeated test measured.
@@ -74,7 +74,10 @@ class VerifiedPatch(Value):
 
 
 class Weakness(Value, omit_defaults=True):
-    """A weakness found by a test, with evidence and advice. ``exempt`` is the reason for its exemption, if any."""
+    """A weakness found by a resilience test, with evidence and advice.
+
+    If the user has accepted the weakness, ``exempt`` holds their reason, and the weakness does not fail the test.
+    """
 
     id: WeaknessId
     evidence: str
@@ -103,12 +106,12 @@ class ResilienceTest(Value, omit_defaults=True):
 
     @property
     def title(self) -> str:
-        """The display name, such as ``dependency cache``."""
+        """The test's display name, such as ``startup``, or ``dependency redis`` for a test of the host ``redis``."""
         return f"{self.name} {self.dependency}".rstrip()
 
     @property
     def result(self) -> Literal["passed", "failed", "not tested"]:
-        """The test's result. A weakness with an exemption does not fail the test."""
+        """The test's result. The test fails if it found any weakness that the user has not exempted."""
         if any(not weakness.exempt for weakness in self.weaknesses):
             return "failed"
         return "passed" if self.is_complete or self.weaknesses else "not tested"

@@ -37,8 +37,8 @@ class RevertFailure(Value):
     def repair(self, kind: str, namespace: str, name: str) -> tuple[str, str]:
         """Return ``(instruction, kubectl command)`` for manually repairing an object after a failed revert.
 
-        Both are empty if no repair is known. For safety, the command contains only object and label names: the
-        failure's message may include text from tenants, and field values may be secret.
+        Both are empty if no repair is known. The command is built only from object and label names. It never includes
+        the failure's message, which may contain untrusted text, or the object's field values, which may be secret.
         """
         # kubectl would read a value such as "pods,secrets" as several kinds.
         if not is_kind(kind):

@@ -29,7 +29,7 @@ class Subject(Value):
 
     @classmethod
     def of(cls, target: Target) -> Subject:
-        """Return a snapshot of the workload that a fault on this target tests."""
+        """Return a snapshot of the target's workload, or of the target itself if it is not part of one."""
         return cls(group_label(target), target.facts.get(IMAGES), target.facts.get(REVISION))
 
 
@@ -57,7 +57,7 @@ class Location(Value):
 
 
 def is_other_cluster(recorded: str, current: str) -> bool:
-    """Return True if both cluster uids are known and differ. Rows from early releases have no uid."""
+    """Return True if both cluster uids are known and differ. Early releases did not record the uid in the ledger."""
     return bool(recorded and current) and recorded != current
 
 

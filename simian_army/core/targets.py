@@ -46,11 +46,12 @@ Such a target stands for a whole database or cache, including its replicas, but 
 """
 
 SWEPT = "swept"
-"""The key in ``Target.facts`` that flags a DaemonSet pod as affected by a fault, so that its owner must opt in.
+"""The key in ``Target.facts`` that flags a DaemonSet pod as affected by a fault.
 
 DaemonSet pods are normally ignored, because most faults, such as a cordon or a drain, leave them running. The
 exceptions are a ``NoExecute`` taint, a restart of the DaemonSet, and a change to a ConfigMap, Secret or Service that
-the pod uses. Evicting DaemonSet pods may stop a node's log shipping, storage drivers and networking.
+the pod uses. In those cases the DaemonSet must have opted in, because disrupting its pods may stop a node's log
+shipping, storage drivers and networking.
 """
 
 STAYS_UP = "staysUp"
@@ -68,10 +69,10 @@ STDIN = "-"
 
 
 class SortedTargets(tuple[Target, ...]):
-    """Targets that the caller has already sorted by id.
+    """A tuple of targets that are already sorted by id, so that a monkey need not sort them before selecting.
 
-    A plan selects from the same targets in hundreds of runs. Checking their order in each run would make planning take
-    twice as long.
+    A forecast selects from the same targets in hundreds of simulated runs, and would take twice as long if every run
+    had to check their order.
     """
 
     __slots__ = ()

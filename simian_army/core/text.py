@@ -66,8 +66,8 @@ def suggest(name: str, known: Iterable[str], similarity: float = SIMILAR) -> str
     """Return a suggestion such as ``did you mean minutes?`` for ``minuts``; empty if no known name is similar.
 
     Fault names from other chaos tools are translated to ours. For any other hyphenated name, every word must be similar
-    to the suggestion's. A looser match would be unsafe, because faults with similar names, such as ``pod-kill`` and
-    ``pod-failure``, can have different effects.
+    to the corresponding word in the suggestion. A looser match would be unsafe, because faults with similar names, such
+    as ``pod-kill`` and ``pod-failure``, can have different effects.
     """
     meant = closest(name, known, similarity)
     return meant and f"did you mean {meant}?"

@@ -19,7 +19,7 @@ from simian_army.core.clock import Clock
 from simian_army.core.errors import PluginError
 
 LIMIT = 5.0
-"""The default time limit for a call, in seconds."""
+"""The default timeout for a call made through ``TimeLimited``, in seconds."""
 
 IDLE = 10.0
 """Seconds after which an idle thread exits."""
@@ -60,7 +60,7 @@ class ThreadPools:
     def close(self) -> None:
         """Shut down all pools, waiting for running work to finish.
 
-        Work that has not started yet is cancelled. Simian Army picks it up again the next time it runs.
+        Work that has not started yet is cancelled, and is left for the next Simian Army process.
         """
         for pool in self._pools.values():
             pool.shutdown(wait=True, cancel_futures=True)

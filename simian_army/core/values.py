@@ -20,8 +20,8 @@ V = TypeVar("V")
 class Value(Struct, frozen=True):
     """Base class for immutable values, which are declared like frozen dataclasses.
 
-    Defining a dataclass adds up to a millisecond to startup, while a ``Value`` class costs almost nothing. For the same
-    reason, mutable classes derive from ``Struct`` unless they need a dataclass feature.
+    Each dataclass definition slows startup by as much as a millisecond, while a ``Value`` class costs almost nothing.
+    For the same reason, mutable classes derive from ``Struct`` unless they need a dataclass feature.
     """
 
 
@@ -65,7 +65,7 @@ class PublicValue(Value):
 
 
 class _TakesOlderNames(StructMeta):
-    """A metaclass that exposes the older field names as attributes, and accepts them as keyword arguments."""
+    """A metaclass that keeps the old names of renamed fields working, as attributes and as keyword arguments."""
 
     if not TYPE_CHECKING:
 
@@ -90,7 +90,10 @@ class RenamedValue(PublicValue, metaclass=_TakesOlderNames):
 
 
 def constructor(of: type[V]) -> type[V]:
-    """Return a ``RenamedValue`` constructor that is four times faster but does not accept older field names."""
+    """Return a fast constructor for the ``RenamedValue`` subclass ``of``.
+
+    It is four times faster than calling the class, but accepts only the current field names.
+    """
     return cast("type[V]", MethodType(StructMeta.__call__, of))
 
 

@@ -1,8 +1,8 @@
 """Data about a workload that is not in its own manifest: its disruption budgets, limits and pod placement.
 
 When a monkey requests this data, the platform stores it in ``Target.facts`` as plain JSON, or stores None if it cannot
-be read. Only ``HISTORY`` is filled in by the engine instead. The functions below convert the JSON to typed values, and
-return None if it is missing or malformed.
+be read. The exception is the fault history (``HISTORY``), which the engine adds. The functions below convert the JSON
+to typed values, and return None if it is missing or malformed.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ HISTORY = "history"
 """The key in ``Target.facts`` for a workload's fault ``History``. The engine fills it in from the ledger."""
 
 HISTORY_DAYS = 180
-"""How many days the history covers."""
+"""How many days of a workload's past faults and resilience tests are read from the ledger."""
 
 SOURCES = {
     BUDGETS: "PodDisruptionBudgets",
@@ -61,7 +61,7 @@ SOURCES = {
     LIMITS: "pods, PodDisruptionBudgets or HorizontalPodAutoscalers",
     PLACEMENT: "pods or nodes",
 }
-"""The resources that each fact is read from."""
+"""Maps keys in ``Target.facts`` to the Kubernetes resources that their values are read from."""
 
 FROM_BUDGETS = frozenset({BUDGETS, BUDGET_STATUS, LIMITS})
 """The keys in ``Target.facts`` whose values are computed from PodDisruptionBudgets."""
@@ -150,8 +150,8 @@ class PastFault(Value):
     - ``days``: the days since its outcome was recorded.
     - ``seconds``: how long the workload took to recover; None if unknown.
     - ``steady_state``: ``held``, ``broken`` or ``inconclusive``; empty if it was not measured.
-    - ``requests``: how many probe requests were sent to the workload between the injection and the outcome. Bare
-      connections do not count.
+    - ``requests``: how many probe requests were sent to the workload between the injection and the outcome. Probes
+      that only open a connection do not count.
     - ``probes``: the configured probes that sent those requests; empty if they went to the workload's own Service.
     """
 
@@ -197,7 +197,7 @@ def placement_of(facts: Json) -> Placement | None:
 
 
 def autoscalers_of(facts: Json) -> list[Autoscaler] | None:
-    """Return the workload's autoscalers."""
+    """Return the workload's autoscalers, or None if they are unknown."""
     return _read(facts, AUTOSCALERS, list[Autoscaler])
 
 
@@ -253,10 +253,9 @@ class MemberCount(Value):
         return self.after >= must_stay
 
     def has_room(self, floor: Floor) -> bool:
-        """Return True if ``floor``, such as a PodDisruptionBudget, allows the proposed fault on top of the active ones.
+        """Return True if ``floor`` allows the proposed fault in addition to the active ones.
 
-        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget.
-
-        Return False if the number of disruptions that the limit allows is unknown.
+        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget. Return False if the number of
+        disruptions that it allows is unknown.
         """
         return floor.room is not None and floor.room >= len(self.still_ready | self.going)

@@ -1,4 +1,4 @@
-"""The AWS resources of ``simian demo``: two instances and an Auto Scaling Group. Some have opted in to faults."""
+"""The AWS resources of ``simian demo``: two instances and an Auto Scaling group. Some have opted in to faults."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def demo_cloud_server() -> Iterator[CloudServer]:
 def demo_cloud(url: str) -> None:
     """Create the demo's resources on the embedded AWS server at ``url``.
 
-    These are an Auto Scaling Group and two EC2 instances: ``till``, which is opted in to faults, and ``ledger-db``,
+    These are an Auto Scaling group and two EC2 instances: ``till``, which is opted in to faults, and ``ledger-db``,
     which is opted out.
     """
     session, config = Session(), Config(user_agent_extra=SEEDING, proxies={}, retries={"total_max_attempts": 1})

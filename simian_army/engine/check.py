@@ -65,7 +65,7 @@ def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
     """If the monkey is restricted to one namespace, check that the fault affects nothing outside it.
 
     The restriction also applies to objects that have opted in. A denial never names objects in other namespaces,
-    because the users of the monkey's namespace can read it.
+    because that would reveal them to the users of the monkey's namespace.
     """
     namespace, target = entry.only_in, scene.fault.target
     if not namespace:

@@ -36,7 +36,7 @@ class FleetContext:
     def is_dry_run(self, entry: ConfiguredMonkey) -> bool:
         """Return True if the fleet or this monkey is in a dry run.
 
-        Before a context exists, CLI commands use ``Settings.is_dry_run`` instead.
+        If a CLI command has no ``FleetContext`` yet, it uses ``Settings.is_dry_run`` instead.
         """
         return self.dry_run or entry.dry_run
 

@@ -89,7 +89,7 @@ class DueAfter(Value):
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
         """Return the candidates' groups that have gone too long without a fault.
 
-        Both the fleet's ``due_after`` interval and that of the monkey named ``entry`` apply.
+        Two ``due_after`` intervals are checked: the fleet-wide one, and the one for the monkey named ``entry``.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -209,7 +209,7 @@ def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:
-    """Number each group's proposals 0, 1, 2 and so on, so that the groups can be served round-robin.
+    """Number the faults proposed for each group 0, 1, 2 and so on, so that the groups can take turns.
 
     The result maps an index in ``proposals`` to that number. Only the groups in ``groups`` are included.
     """

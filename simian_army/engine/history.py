@@ -78,9 +78,9 @@ def read_faults(
 ) -> Mapping[str, Sequence[PastFault]]:
     """Return the faults of the last ``HISTORY_DAYS`` by group, newest first.
 
-    Return only faults on embedded platforms (such as the demo's) if ``embedded`` is True, and only faults on real
-    platforms otherwise, because a simulation proves nothing about a real system.
-    ``ignored`` holds the ids of the runs to leave out.
+    ``embedded`` selects either the faults on simulated platforms, such as the demo's, or those on real platforms. The
+    two are never mixed, because a simulation proves nothing about a real system. ``ignored`` holds the ids of the runs
+    to leave out.
 
     Raises:
         LedgerError: the ledger cannot be read.

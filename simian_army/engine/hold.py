@@ -257,9 +257,9 @@ class FaultHolder:
     def end(self, run: str, reason: Reason | str, target: str = "") -> int:
         """Request that a run's faults be reverted now, and return how many faults that affects.
 
-        An empty ``run`` means all runs. If a ``target`` id is given, only the fault on that target is reverted.
-        Otherwise, the run also stops injecting new faults. ``reason`` may be a plain string, such as an explanation
-        from a user or a game day.
+        An empty ``run`` means all runs. If a ``target`` id is given, only the fault on that target is reverted. Without
+        a ``target``, the whole run is stopped and injects no more faults. ``reason`` may be a plain string, such as an
+        explanation from a user or a game day.
         """
         reason = Reason(Code.REQUESTED, reason) if isinstance(reason, str) else reason
         with self._lock:

@@ -43,7 +43,10 @@ def end_of_momentary(
 
 
 def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: str) -> FaultUpdate:
-    """End a fault whose group is healthy again. If the group's health is unknown, the outcome is inconclusive."""
+    """Return the update that ends a momentary fault and records how long its group took to recover.
+
+    If the recovery cannot be confirmed, for example because the group was deleted, the outcome is inconclusive.
+    """
     held = open_fault.held
     data = EndData(detail=detail, fault=held.fault.kind)
     # For a slow fault on a target without health, such as an experiment template, the platform reports the end.

@@ -21,7 +21,7 @@ from simian_army.engine.revert import OpenFault
 from simian_army.results.run_measurements import MeasureContext
 
 EFFECT_TIMEOUT = 15.0
-"""Seconds to wait for an effect to appear."""
+"""Seconds to wait for an injected fault to take effect."""
 
 LOOK_EVERY = 0.5  # seconds
 
@@ -37,10 +37,10 @@ Within this limit, a fault's effect is checked every time its target's opt-in is
 
 
 def observe_effect(context: EngineContext, held: HeldFault, was_stopped: Callable[[], bool]) -> Evidence | None:
-    """Wait for the effect, record whether it appeared, and return the evidence.
+    """Wait for a newly injected fault to take effect, record whether it did, and return the evidence.
 
-    Return None if the fault was stopped first, because a reverted fault looks like one that had no effect. Also return
-    None if this process starts shutting down, so that waiting for an effect does not delay its final reverts.
+    Return None if the fault is stopped before its effect is seen, because a reverted fault looks like one that had no
+    effect. Also return None if this process starts shutting down, so that the wait does not delay the final reverts.
     """
     kind, clock = context.kinds[held.fault.kind], context.clock
     deadline, effect_delay = clock.monotonic() + EFFECT_TIMEOUT, context.kinds.options[held.fault.kind].effect_delay

@@ -22,7 +22,9 @@ RETRY_EVERY = 0.5
 
 
 class Outbox(Struct):
-    """Writes each event once, in order. Events that could not be written immediately are marked as late.
+    """Writes events to the ledger, and buffers them while the ledger is unavailable.
+
+    Each event is written once, in order. Events that could not be written immediately are marked as late.
 
     When ``write`` returns, the events are in the ledger or in the ``spool`` file. If there is no spool, or it cannot be
     written, they are only in memory.

@@ -176,7 +176,7 @@ class WorkloadHistory(Struct):
     def was_replaced_unseen(self, since: datetime) -> bool:
         """Return True if a pod seems to have been replaced after ``since``, but before the watch began.
 
-        This is assumed if, when the pods were first listed, they were all ready and at least one had been created at or
+        A replacement is assumed if the first listing showed only ready pods, and at least one of them was created at or
         after ``since``. Terminating pods are ignored.
         """
         listed = [pod for pod in self.pods.values() if pod.seen <= self.ready[0][0] and not pod.first.is_leaving]

@@ -121,7 +121,8 @@ def _faults_for(monkeys: Sequence[PodMonkey], pod: Target) -> Iterator[tuple[str
 def matcher_of(selector: Selector) -> Callable[[Target], bool]:
     """Return a function that tests whether a target matches the selector. The target's kind is not checked.
 
-    A selector that filters by node or zone never matches, because a manifest does not show where the pods run.
+    A selector that filters by node or zone never matches, because the target may be built from a workload's manifest,
+    which does not show where the pods run.
     """
     scopes, names, matches = Scopes((selector.scopes,)), Scopes((selector.names,)), compile_query(selector.labels)
     # Test labels first: they are the most selective, and this runs for thousands of pods.

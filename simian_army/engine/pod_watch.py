@@ -159,10 +159,10 @@ class PodWatch(Struct):
         ]
 
     def start_check(self) -> bool:
-        """Claim the next crash check, without blocking.
+        """Return True if it is time to check the watched pods for crashes. This method never blocks.
 
-        Return True if a pod has restarted since the last check and no other check is running. The caller must then call
-        ``check``.
+        A check is due if a pod has restarted since the last one and no other check is running. If the result is True, a
+        lock has been acquired, and the caller must call ``check`` to release it.
         """
         due = any(watched.has_new_restarts() for watched in list(self._faults.values()))
         return due and self._checking.acquire(blocking=False)
@@ -200,9 +200,9 @@ class PodWatch(Struct):
             return is_waiting and not any(crash.fails for crash in self._crashes(watched))
 
     def with_report(self, event: AuditEvent) -> AuditEvent:
-        """Add a report of what happened to the watched pods to a fault's outcome event, and stop watching them.
+        """Return a fault's outcome (JUDGED) event with a report on the affected pods, and stop watching those pods.
 
-        Any event other than an outcome (JUDGED) is returned unchanged.
+        A pod crash can turn the outcome into a failure. Any other type of event is returned unchanged.
         """
         watched, data = self._faults.get((event.run, event.target)), OutcomeData.of(event)
         if event.phase is not Phase.JUDGED:

@@ -74,8 +74,8 @@ def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
 
     The target is omitted if it only routes traffic to those groups, as a Service does.
 
-    The target's revision is normally its workload's revision number, which is easier to read than the pod's revision
-    label. The label is used during a rollout.
+    During a rollout, the target's revision is taken from the pod's own revision label. At other times it is the
+    workload's revision number, which is easier to read.
     """
     own, health = Subject.of(scene.fault.target), scene.health
     if health and health.revision and not health.moving:

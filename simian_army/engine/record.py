@@ -43,8 +43,8 @@ def record_intent(
 ) -> tuple[HeldFault | None, Sequence[Verdict]]:
     """Durably record the fault that is about to be injected, and how to undo it.
 
-    The limits are rechecked in the same transaction. Return the fault to inject. If a limit now denies the fault,
-    return None and the denials.
+    The safety limits are rechecked in the same ledger transaction. Return the fault to inject and no denials or, if the
+    fault is now denied, None and the denials.
     """
     fault = checked.fault
     if cluster_of(checked.identity):

@@ -249,10 +249,10 @@ def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpd
 
 
 def _validated(evidence: Sequence[Evidence], count: int) -> list[Evidence]:
-    """Check that a revert returned one ``Evidence`` for each of ``count`` faults, since it may be third-party code.
+    """Validate the results of reverting ``count`` faults, since a third-party plug-in may have produced them.
 
     Raises:
-        TypeError: the number or type of the results is wrong.
+        TypeError: the results are not exactly one ``Evidence`` per fault.
     """
     if len(evidence) != count or not all(isinstance(item, Evidence) for item in evidence):
         raise TypeError(f"expected {count} Evidence objects, got {evidence!r:.200}")

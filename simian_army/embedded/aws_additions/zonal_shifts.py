@@ -137,7 +137,7 @@ class TargetHealth(Addition):
 
 
 class ImpairmentPolicies(Addition):
-    """Stores whether zonal shift is enabled for each Auto Scaling Group, because moto does not store this setting."""
+    """Stores whether zonal shift is enabled for each Auto Scaling group, because moto does not store this setting."""
 
     service: ClassVar[str] = "autoscaling"
 
@@ -145,7 +145,7 @@ class ImpairmentPolicies(Addition):
         self.enabled: dict[str, bool] = {}
 
     def answer(self, request: AwsRequest) -> HttpAnswer:
-        """Handle a request. If it enables or disables zonal shift for an Auto Scaling Group, remember that policy.
+        """Handle a request. If it enables or disables zonal shift for an Auto Scaling group, remember that policy.
 
         Until a policy has been set, all requests are forwarded directly to moto.
         """
@@ -154,7 +154,7 @@ class ImpairmentPolicies(Addition):
         return super().answer(request) if self.enabled else request.pass_on()
 
     def describe_auto_scaling_groups(self, request: AwsRequest) -> Body:
-        """Add each Auto Scaling Group's zonal shift policy to moto's response."""
+        """Add each Auto Scaling group's zonal shift policy to moto's response."""
         answer = request.usual_answer()
         for group in answer["AutoScalingGroups"]:
             if (enabled := self.enabled.get(group["AutoScalingGroupName"])) is not None:

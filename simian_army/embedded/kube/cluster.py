@@ -122,7 +122,7 @@ class Cluster:
     ) -> Json:
         """Replace an object with ``change(old_object)``, and return the result.
 
-        ``sub`` is the subresource being updated. The object's status can be changed only through ``status``.
+        ``sub`` is the subresource being updated. The object's status can be changed only if ``sub`` is ``status``.
 
         Raises:
             ApiError: 404, 409, 422.

@@ -68,10 +68,11 @@ class FrequencyEstimate(Struct):
         self._shares[key] = self._shares.get(key, 0.0) + len(run.faults)
 
     def add_refused(self, checked_fault: CheckedFault) -> None:
-        """Record a denied fault. A permanently denied group is left out of the estimate if it has no planned fault.
+        """Record a denied fault, and note whether the denial is permanent.
 
         A denial is permanent if its guard is not listed in ``self.temporary``, or if it needs a manual fix such as
-        adding replicas (``fix.change == "other"``).
+        adding replicas (``fix.change == "other"``). The estimate then omits the target's group, unless the forecast
+        includes another fault for that group.
         """
         self._tried.add(group_label(checked_fault.fault.target))
         for verdict in denials(checked_fault.verdicts):

@@ -98,7 +98,10 @@ class SimulatedLedger(Struct):
         self._open = [fault for fault in self._open if not fault.known]
 
     def begin(self, run: Run, fault: Fault, *, hides: bool) -> None:
-        """Add a fault that this run would inject."""
+        """Record a fault that the simulated run would inject.
+
+        ``hides`` is True if the target would be missing from the platform's listings while the fault is active.
+        """
         at, target = run.at + BEGUN, fault.target
         ends = at + (fault.hold or WHOLE)
         attempt = Attempt(
@@ -155,7 +158,7 @@ class SimulatedLedger(Struct):
         return [*real, *earlier, *(event for event in simulated if event.run in runs)]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a ledger row number at or after the monkey's latest failed outcome, or 0 if it has none.
+        """Return a ledger row number after which none of the monkey's faults failed, or 0 if none has ever failed.
 
         Only the real ledger is queried, because simulated faults always pass.
         """

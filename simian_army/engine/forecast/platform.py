@@ -118,9 +118,10 @@ class PreparedFault(Value):
         return self.kind.blast_radius(fault) if self.cached_platform.knows(fault.target) else None
 
     def prepare(self, fault: Fault) -> Json | None:
-        """Call the fault kind's ``prepare``, and return its undo data. The result is cached.
+        """Return the fault's undo data from the wrapped ``prepare`` method, caching the result.
 
-        Return None if the target has an active fault, or if reading it would exceed the forecast's read limit.
+        Skip the call and return None if the target already has an active fault. Do the same if the target is not cached
+        and the forecast has already fetched as many targets as it may.
         """
         if not self._may_read(fault):
             return None

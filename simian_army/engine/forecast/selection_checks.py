@@ -71,9 +71,7 @@ class EmptyModeCheck(Value):
 
 
 class DryRunCheck(Value):
-    """Deny faults in dry-run mode.
-
-    This lets ``simian why`` report that mode as a reason why nothing is injected.
+    """Deny faults in dry-run mode, so that ``simian why`` can list the dry run among its reasons.
 
     ``monkey`` is the name of the monkey that is in dry-run mode, or empty if the whole fleet is. ``also`` describes
     any other setting that must be changed before real faults can be injected.
@@ -110,9 +108,9 @@ def pace_checks(entry: ConfiguredMonkey, run: Run, pacing: Pacing, members: Sequ
 
 
 def mode_checks(entry: ConfiguredMonkey, eligible: Sequence[Target], target: Target, now: datetime) -> Sequence[Guard]:
-    """Return an ``EmptyModeCheck`` if the monkey's ``mode`` can never select a target, as with 10% of 6 pods.
+    """Return a check that denies scheduled faults if the monkey's ``mode`` can never select a target.
 
-    That check denies scheduled faults. If the mode can select a target, the result is empty.
+    For example, 10% of 6 pods rounds down to zero. The result is empty if the mode can select a target.
     """
     members = [other for other in eligible if selection_group_of(other) == selection_group_of(target)]
     considered = eligible if pace_of(entry, members) is None else members
@@ -125,11 +123,10 @@ HIGHEST = 1 - 2**-20
 
 
 class _ConstantRandom(Random):
-    """A fake random number generator that always returns the same value.
+    """A fake random number generator that returns a fixed value for its first ten draws.
 
-    It is used to find the fewest and the most targets that a monkey's ``mode`` can select.
-
-    After ten draws it returns random numbers, so that a monkey that retries until the number changes cannot hang.
+    It is used to find the fewest and the most targets that a monkey's ``mode`` can select. Later draws are random, so a
+    monkey that keeps drawing until the value changes does not loop forever.
     """
 
     def __init__(self, number: float) -> None:

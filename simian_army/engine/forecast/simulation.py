@@ -114,7 +114,7 @@ class CachedHalts(Struct):
         return self.read_now(platform, scopes)
 
     def refresh(self) -> None:
-        """Do nothing, since the snapshot never changes."""
+        """Do nothing, since a forecast assumes that the halts do not change."""
 
     def new_events(self) -> Sequence[AuditEvent]:
         return ()

@@ -154,8 +154,8 @@ class WhyReport:
     def about(self, target: Target) -> list[MonkeyAnswer]:
         """Check whether each monkey could inject a fault into the target. Return one result per monkey and fault.
 
-        If the target is a group, such as a Deployment, only its first pod is checked, since all of its pods come
-        from the same template.
+        If the target is a group, such as a Deployment, only its first pod or instance is checked, since they are all
+        created from the same template.
         """
         return [answer for entry in self.entries.values() for answer in self._answers(entry, target)]
 
