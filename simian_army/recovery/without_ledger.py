@@ -33,12 +33,10 @@ WORKERS = 8
 RETRY_AFTER = 0.5
 """Seconds between revert attempts."""
 OLD = timedelta(days=1)
-"""A fault's mark is considered stale this long after its deadline.
+"""How long after a fault's deadline its mark (the annotation or tag on the target) becomes stale.
 
-The user must then specify the run ID to revert the fault.
-
-An old mark may belong to a fault that was already reverted, if the target was later restored from a backup. Without the
-ledger, there is no way to know.
+A stale mark may belong to a fault that was already reverted: restoring the target from a backup brings the mark back.
+Only the ledger could rule that out, so such a fault is reverted only if the user specifies its run ID.
 """
 
 
@@ -127,7 +125,7 @@ class LedgerlessRevert(Value):
     def revert(
         self, found_faults: FoundFaults, timeout: float, report: Callable[[RevertedFault], None]
     ) -> list[RevertedFault]:
-        """Retry each revert until it is verified, for at most ``timeout`` seconds.
+        """Revert the faults, retrying for up to ``timeout`` seconds until each revert is verified.
 
         Call ``report`` for each fault that is reverted, and return the faults that could not be reverted.
         """

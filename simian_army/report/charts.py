@@ -190,7 +190,7 @@ def values_in_words(probe: MeasuredProbe) -> str:
 
 
 def _line(points: Sequence[tuple[float, float, Sample]]) -> Iterator[str]:
-    """Yield the segments of a path, with gaps where a result is missing or samples are far apart."""
+    """Yield the SVG path commands for a line, with gaps where a result is missing or samples are far apart."""
     is_drawing, steps = False, sorted(right[0] - left[0] for left, right in pairwise(points))
     widest = 10 * steps[len(steps) // 2] if steps else 0.0
     latest = 0.0

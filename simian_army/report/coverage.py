@@ -35,7 +35,7 @@ STATUS_OF_STATE: Mapping[str, Status] = {
 
 
 def status_of(coverage: Coverage) -> Status:
-    """Return the status of a whole table. It is ``passed`` only if every opted-in workload is known to have passed."""
+    """Return the overall coverage status: ``passed`` only if every opted-in workload is known to have passed."""
     if any(workload.state == "failed" for workload in coverage.workloads):
         return "failed"
     return "passed" if coverage.opted_in and not (coverage.untested or coverage.gaps) else "inconclusive"

@@ -46,7 +46,7 @@ STATUS_OF_RESULT: Mapping[SteadyStateResult, Status] = {
 """The report status for each steady-state result."""
 
 STATUS_OF_VERDICT: Mapping[Verdict, Status] = {"pass": "passed", "fail": "failed", "inconclusive": "inconclusive"}
-"""The status for each verdict of the judge."""
+"""Maps the overall verdict of a metric comparison to a report status."""
 
 STATUS_OF_METRIC: Mapping[MetricStatus, Status] = {
     "ok": "passed",
@@ -100,7 +100,7 @@ class InjectedFault(Value):
     - ``proof``: the target's verified state after the fault ended.
     - ``stopped_early``: why the fault was reverted before its deadline, if it was.
     - ``judged``: when the fault's result became known.
-    - ``planned_end``: the fault's deadline; None for a one-time fault such as an eviction.
+    - ``planned_end``: the fault's deadline; None for a momentary fault such as an eviction.
     - ``recovery_seconds``: how long the workload took to recover; None if it did not recover, or if that is unknown.
     - ``seconds``: how long the fault was active before its revert began.
     - ``steps``: what the platform, such as AWS FIS, did during the fault, and when. ``ran_its_course``: true if the
@@ -128,7 +128,7 @@ class InjectedFault(Value):
 
     @property
     def is_held(self) -> bool:
-        """True if the fault has a duration. One-time faults, such as evictions, leave nothing to undo."""
+        """True if the fault has a duration. Momentary faults, such as evictions, leave nothing to undo."""
         return self.hold_seconds > 0
 
     @property
@@ -148,7 +148,7 @@ class MeasuredProbe(Value):
 
     @property
     def is_tolerated(self) -> bool:
-        """True if the probe does not affect the result."""
+        """True if the probe is configured with ``tolerated: true``, so it cannot fail the run."""
         return self.measured[-1].tolerated
 
     @property

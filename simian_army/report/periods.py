@@ -143,9 +143,9 @@ def with_coverage(report: PeriodReport, coverage: Coverage) -> PeriodReport:
 
 
 def without_coverage(report: PeriodReport, error: str) -> PeriodReport:
-    """Return the report with a note that test coverage is unknown.
+    """Return the report with a note that test coverage is unknown because of ``error``.
 
-    Use this if listing the workloads failed with ``error``, so that untested workloads may be missing from the report.
+    Use this if the workloads could not be listed. Without that list, the report cannot show which ones are untested.
     """
     summary = f"{report.summary} {sentence(f'coverage is unknown: {error}')}"
     return replace(report, status=_status(report, is_complete=False), summary=summary)

@@ -49,8 +49,8 @@ def is_follow_up(event: AuditEvent) -> bool:
 def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
     """Return the failure causes that users recorded for a run, given the run's events in chronological order.
 
-    If the run was analysed more than once, the numbering continues from one analysis to the next. A cause that is
-    entered again while its remedy is still open is listed only once.
+    The causes are numbered from 1, in a single sequence even if the run was analysed more than once. A cause that is
+    entered again while its remedy (planned fix) is still open is listed only once.
     """
     causes: list[Cause] = []
     for event in filter(is_follow_up, events):

@@ -153,8 +153,8 @@ def location_in(events: Iterable[AuditEvent]) -> Location | None:
 def with_result(checks: Sequence[CheckResult], result: Result, name: str) -> tuple[CheckResult, ...]:
     """Make a report's checks agree with its overall result, because CI systems look only at the individual checks.
 
-    Checks that are worse than the overall result did not count towards it, so they are marked as skipped. If the worst
-    remaining check does not have the overall status, a check called ``name`` with that status is inserted at the front.
+    Checks that are worse than the overall result did not count towards it, so they are marked as skipped. If the checks
+    still disagree with the result, an extra check called ``name`` is inserted at the front to report that result.
     """
     status = STATUS_OF_WORD[result.word]
     rank = WORST_FIRST.index
@@ -278,7 +278,7 @@ def _checks(
             yield from (_test_check(fault.report.name, test) for test in fault.report.tests)
             continue
         seconds = (fault.ended - fault.injected).total_seconds() if fault.ended else 0.0
-        # A one-time fault, such as an eviction, ends only when its group recovers, so `seconds` includes the recovery.
+        # A momentary fault, such as an eviction, ends only when its group recovers, so `seconds` includes recovery.
         lasted = seconds + (fault.recovery_seconds or 0.0 if fault.is_held else 0.0)
         yield CheckResult(f"{fault.kind} on {fault.name}", STATUS_OF_WORD[found.word], str(found), lasted)
     yield from (CheckResult(name, "skipped", reason) for name, reason in _not_injected(record))

@@ -86,7 +86,7 @@ class Figure(Value):
 
 
 class ShownRun(Value):
-    """The figures of a run or step, and the rows of its tables."""
+    """The charts and table rows that the HTML report shows for one run or game day step."""
 
     run: Section
     time_line: Figure | None

@@ -1,6 +1,6 @@
 """Describe events and measurements with the same wording in every report format and in the alt text of charts.
 
-``element`` builds SVG and XML elements, and escapes all text in them regardless of its source.
+This module also provides ``element``, which builds SVG and XML elements whose text is always escaped.
 """
 
 from __future__ import annotations

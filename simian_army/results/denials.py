@@ -24,7 +24,11 @@ GAPS_NAMED = 20
 """The maximum number of unreadable namespaces, regions or servers that a result's reason lists by name."""
 
 STATES: Mapping[str, str] = {"prove": "untested", "proved": "proved", "exempt": "exempt"}
-"""The display label for each state of a finding that needs no fix. Findings in the ``fix`` state count as problems."""
+"""Maps a finding's state to its display label, for the states that do not count as problems.
+
+``prove`` means that the target has yet to be tested with a fault, ``proved`` that it passed that test, and ``exempt``
+that its owner has accepted the finding.
+"""
 
 
 class Refusal(NamedTuple):
@@ -83,9 +87,9 @@ def gaps_text(gaps: Sequence[str]) -> str:
 
 
 def without_reasons(found: Result, run: RunRecord) -> Result:
-    """Shorten a result's text, for use when the reasons for denying its faults have already been printed.
+    """Shorten a run's result by replacing the reasons why faults were denied with "for the reasons above".
 
-    Those reasons are replaced with the phrase "for the reasons above".
+    Use this if those reasons have already been printed.
     """
     if found.state == REFUSED and was_refused(run):
         return with_gaps(replace(found, reason="No fault was injected, for the reasons above."), run)
@@ -118,7 +122,7 @@ def nothing_selected_text(run: RunRecord) -> str:
 
 
 def _without_fault(run: RunRecord) -> Mapping[str, str]:
-    """Return why each target has not received a fault, including targets whose fault awaits approval."""
+    """Map the name of each target whose fault was denied or is awaiting approval to an explanation."""
     waiting = {name: f"waiting for approval: {command}" for name, command in run.pending.values()}
     return {**denials(run), **waiting}
 
@@ -150,5 +154,8 @@ def findings_text(states: Iterable[str]) -> str:
 
 
 def unchanged_texts(counts: Mapping[str, int]) -> list[str]:
-    """Format the counts of findings that need no fix. For example, ``{"untested": 1}`` becomes ``["1 untested"]``."""
+    """Format the numbers of untested, proved and exempt findings, as in ``["1 untested", "2 exempt"]``.
+
+    Other keys in ``counts`` are ignored, and so are counts of zero.
+    """
     return [f"{counts[word]} {word}" for word in STATES.values() if counts.get(word)]

@@ -83,10 +83,9 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def _why_no_proof(run: RunRecord) -> str:
-    """Check that a safety guard denied the run's fault, for a game day step that expects a denial.
+    """Explain why a game day step did not get the denial that it expects; empty if a guard did deny its fault.
 
-    Return an empty string if so, or else an explanation. A fault that was blocked only by a halt (an emergency stop)
-    does not count as denied.
+    A fault that was blocked only by a halt (an emergency stop) does not count as denied.
     """
     if not was_refused(run):
         return "no guard denied it"

@@ -125,8 +125,8 @@ class SteadyStateRecord(Struct):
     - ``measure``: the function that runs the probes.
     - ``about``: extra data to include in each ledger event.
     - ``comparison``: compares the metrics of affected and unaffected pods or instances.
-    - ``streams``: the request senders for the HTTP probes, by probe name. They start when the baseline is measured.
-      Runs that only monitor a rollout do not measure a baseline.
+    - ``streams``: the request senders for the HTTP probes, by probe name. They are created when the pre-fault baseline
+      is measured, so a run that only monitors a rollout has none.
     - ``causes``: maps each probe that sends requests to a workload's Service to the faults (as target ids) that affect
       that Service. If the probe fails, only those faults are reverted and marked as failed.
     """

@@ -25,11 +25,11 @@ STUCK = "stuck"
 NOT_STARTED = "failed"
 """The ``Result.state`` used when a run or step could not start.
 
-Despite the stored value, the result is inconclusive.
+Although the value is ``failed``, such a run or step is reported as inconclusive.
 """
 
 INTERRUPTED = 130
-"""The exit code of a stopped game day, which is the one that shells expect after Ctrl-C."""
+"""The exit code of a stopped game day. By shell convention, 130 means interrupted by Ctrl-C."""
 
 
 class Result(Value):

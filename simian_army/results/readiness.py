@@ -25,9 +25,10 @@ Answer: TypeAlias = Literal["ready", "not ready", "unknown"]
 EXIT_CODES: Mapping[Answer, int] = {"ready": 0, "not ready": 3, "unknown": 4}
 
 SEARCHED = 100_000
-"""How many recent ledger events to search when checking whether a workload name is known.
+"""How many recent ledger events to search for a workload name before reporting the name as unknown.
 
-A workload that has not opted in still counts as known if one of these events shows that a fault affected it.
+The search is needed only for workloads that have not opted in. Their names are recognised if one of these events shows
+that a fault affected them.
 """
 
 NOT_CHECKED = ("whether the workload is healthy now", "faults that start after this check")
@@ -114,8 +115,8 @@ def unresolved_failures(
 ) -> list[ReleaseWait]:
     """Return the failures that no user has analysed yet, and the faults that could not be reverted.
 
-    ``tests`` filters the result, and consists of ``(monkey, target name)`` pairs. A pair selects all failures on that
-    target, whichever monkey caused them. If its target name is empty, it selects all of that monkey's failures instead.
+    Only those that match a ``(monkey, target name)`` pair in ``tests`` are returned. A pair with a target name matches
+    on the target alone, and a pair with an empty target name matches on the monkey.
 
     If ``cluster`` (a uid) is set, failures in other clusters are ignored.
 
@@ -166,7 +167,7 @@ def _decide(  # noqa: PLR0913 - as above
 
 
 def _means(name: str, groups: Iterable[str], targets: Iterable[Target] = ()) -> bool:
-    """Return True if ``name`` refers to one of these workloads (``groups``) or targets, or to its namespace."""
+    """Return True if ``name`` refers to any of these workloads (``groups``), targets or their namespaces."""
     return any(
         is_called(name, target)
         or (target.scope and name in (each + target.scope for each in ("", *NAMESPACE_PREFIXES)))
@@ -201,7 +202,7 @@ def _miswritten(name: str, groups: Iterable[str]) -> str:
 def _as_target(group: str) -> Target:
     """Parse a workload name of the form ``scope/kind/name``, such as ``shop/Deployment/web``, into a ``Target``.
 
-    On AWS, the scope itself contains one slash, and the name may contain more.
+    On Kubernetes, the scope is the namespace. On AWS, it is ``account/region``, and the name may also contain slashes.
     """
     *scope, kind, name = f"{'/' * (2 - group.count('/'))}{group}".split("/", 3)
     short_kind = KINDS_OF_GROUPS.get(kind, kind.lower())

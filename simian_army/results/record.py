@@ -39,10 +39,10 @@ The event is stored as a finding, under the key ``rollout/<run id>``.
 """
 
 ROLLBACK_CHECK = "rollback-check"
-"""The ``rule`` value of the ledger event (a finding) that records that the steady state recovered after a rollback."""
+"""The ``rule`` value of the finding that is written to the ledger when the steady state recovers after a rollback."""
 
 FAULT_PHASES = frozenset({Phase.INTENDED, *ENDS}) - {Phase.DENIED}
-"""The phases that start or end a fault."""
+"""The types of ledger event (phases) that record the start or end of a fault."""
 
 TOLERANCE = 1.0
 """A fault that ends within this many seconds of its deadline counts as having lasted its full duration."""
@@ -51,7 +51,7 @@ TIME_IS_OVER = Reason(Code.TIME_OVER, "its duration elapsed")
 RAN_ITS_COURSE = Reason(Code.COMPLETED, "it completed")
 AS_PLANNED = (Code.TIME_OVER, Code.COMPLETED)
 HARM = (Code.STEADY_STATE_BROKEN, Code.POD_CRASHED)
-"""The reasons for a revert that fail the run."""
+"""The reason codes that indicate harm. If a fault is reverted for one of these reasons, its run fails."""
 
 UNDONE = "another user or controller undid the fault"
 """The message to report if a fault's effect disappears before Simian Army has reverted the fault."""
@@ -185,8 +185,8 @@ class RunRecord(Struct):
     - ``would_be_injected``: the names of the targets that would be affected if this were not a dry run.
     - ``pending``: the name and approval command of each target whose fault awaits approval, by target id.
     - ``fired``: the data of the run's first event. ``summary``: the data of its last event, including the denials.
-    - ``withdrawn``: the name and reason of each fault that was denied just before its injection. ``late_verdicts``: the
-      guards' verdicts on those faults.
+    - ``withdrawn``: ``(target name, reason)`` for each fault that was denied just before its injection.
+    - ``late_verdicts``: the guards' verdicts on those faults.
     - ``measured``: the raw data of the steady-state measurements. Parse it with ``measurements_in``.
     - ``unmeasured``: why no test requests were sent to some workloads, even though the ``traffic`` setting is on.
     - ``is_part``: true if the run is part of a game day, and its requests are counted in the game day's steady state.

@@ -37,7 +37,10 @@ _OVERDUE = 1.0  # seconds past the timeout after which a request is abandoned: a
 
 
 class Response(Value):
-    """The result of one request. ``fine`` is None if the request could not be sent; ``took`` is in milliseconds."""
+    """The result of one request.
+
+    ``fine`` is whether the request succeeded, or None if it could not be sent. ``took`` is in milliseconds.
+    """
 
     fine: bool | None
     detail: str = ""
@@ -64,7 +67,7 @@ class RequestSource(Value):
 
 @runtime_checkable
 class SendsRequests(Protocol):
-    """A steady state that may include HTTP probes."""
+    """A set of steady-state probes, some of which may send HTTP requests."""
 
     def split(self) -> tuple[Measure, Sequence[RequestSource]]:
         """Separate the HTTP probes from the rest, so that their requests can be sent on their own schedule.
@@ -206,7 +209,7 @@ class RequestStream(Struct):
         request.done.set()
 
     def _take(self, *, wait: bool) -> list[_Request]:
-        """Remove the requests that have finished or timed out from the queue, and return them.
+        """Dequeue and return the requests that have finished or timed out.
 
         Requests that were rate-limited (HTTP 429) are discarded instead of returned.
         """

@@ -54,7 +54,7 @@ class MeasuredRun(Struct):
     - ``targets``: the targets of the run's faults, by id.
     - ``outcomes``: the faults' JUDGED events, which are not written until it is known whether the steady state held.
     - ``ended``: when the run's last fault ended; None while a fault is active.
-    - ``struck``: when the last fault was injected, if the run has only one-time faults such as evictions; otherwise
+    - ``struck``: when the last fault was injected, if the run has only momentary faults such as evictions; otherwise
       None. If set, the post-fault measurement is timed from here instead of from ``ended``.
     - ``taken_over``: true if an earlier process measured the first part of the run.
     """
@@ -212,7 +212,7 @@ class RunMeasurements(Struct):
     def follow(self, run_id: str, target: Target, happened: float | None = None) -> None:
         """Register an injected fault, so that its run is measured during the fault and for a while afterwards.
 
-        For a one-time fault such as an eviction, ``happened`` is when the fault occurred, in monotonic seconds.
+        For a momentary fault such as an eviction, ``happened`` is when the fault occurred, in monotonic seconds.
         """
         with self._lock:
             if run := self._runs.get(run_id):
@@ -249,7 +249,7 @@ class RunMeasurements(Struct):
             return {(run_id, target) for run_id, run in self._runs.items() for target in run.outcomes}
 
     def pending(self, run: str = "") -> int:
-        """Return the number of runs that have not been concluded yet. If ``run`` is given, count only that run."""
+        """Return how many runs are still being measured. If ``run`` is given, count only that run."""
         with self._lock:
             return sum(run in ("", run_id) and bool(found.targets) for run_id, found in self._runs.items())
 
@@ -371,8 +371,8 @@ def _with_conclusion(event: AuditEvent, conclusion: Conclusion) -> AuditEvent:
 def _with_outcomes(conclusion: Conclusion, outcomes: Sequence[AuditEvent]) -> Conclusion:
     """Combine the steady-state conclusion with the outcomes of the run's faults.
 
-    Even if the probes passed, the conclusion becomes ``broken`` if a fault did harm, as when a workload did not
-    recover. Otherwise, it becomes ``inconclusive`` if a fault was inconclusive.
+    A ``held`` conclusion becomes ``broken`` if any fault did harm, as when a workload did not recover. If no fault did
+    harm but one was inconclusive, ``held`` becomes ``inconclusive``. Other conclusions are returned unchanged.
     """
     results: Sequence[tuple[str, SteadyStateResult]] = ((BAD, "broken"), (INCONCLUSIVE, "inconclusive"))
     for outcome, result in results:

@@ -57,7 +57,7 @@ class StagePosition(Value):
 
 
 UNCHANGED = StagePosition(0, 0, "still at the initial stage")
-"""The stage before the first run."""
+"""A monkey's starting position: the first stage, which has the lowest target limit, with no passing runs yet."""
 
 
 class Stages(Value):
@@ -93,8 +93,8 @@ class Stages(Value):
 class Exposure(Value):
     """The limit on how many targets a run may select, as set by its monkey's current stage.
 
-    ``limit`` is None if there is no limit. ``stage`` (starting at 1) and ``of`` give the position, as in "stage 2 of
-    3".
+    ``limit`` is None if there is no limit. ``stage`` is the stage's number, starting at 1, and ``of`` is the total
+    number of stages.
     """
 
     limit: int | None = None

@@ -45,7 +45,7 @@ def read_progress(file: Path) -> Progress | None:
 
 
 def write_progress(file: Path, progress: Progress) -> None:
-    """Write the progress atomically."""
+    """Save the sidecar's state to ``file`` atomically."""
     new = file.with_suffix(".new")
     new.write_bytes(msgspec.json.encode(progress))
     new.replace(file)

@@ -1,8 +1,8 @@
 """Forward toxiproxy's connections to their upstreams: ``python -m simian_army.sidecar.forwarder``.
 
-toxiproxy dials upstream for one client at a time. If one of the Service's pods disappeared silently, all other clients
-would wait for minutes. So toxiproxy dials the forwarder instead, which accepts each connection immediately and connects
-to the upstreams concurrently.
+toxiproxy dials upstream for one client at a time. If it dialled a pod that had silently disappeared, that attempt would
+hang and block all other clients for minutes. So toxiproxy dials the forwarder instead, which accepts each connection
+immediately and connects to the upstreams concurrently.
 
 The forwarder runs in its own container, so that a sidecar failure does not disconnect any clients.
 """

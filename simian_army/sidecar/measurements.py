@@ -72,8 +72,8 @@ class Measurements:
     def measure_before(self) -> None:
         """Measure the normal response time before the fault starts. Blocks until the measurement is complete.
 
-        The requests go directly to the upstream. The Service itself may already route to proxy pods, which happens if
-        this pod is replacing an earlier one.
+        The requests go directly to the upstream. If this pod is replacing an earlier one, the Service may already route
+        to proxy pods, so requests through the Service could be slowed by the fault.
 
         Raises:
             OSError: the Service did not respond at all.

@@ -66,7 +66,11 @@ def send_request(request: ServiceRequest, seconds: float) -> bool | None:
 
 
 class _Response(HTTPResponse):
-    """Detects truncated headers and the interim ``PROXIED`` response, both of which http.client silently ignores."""
+    """An HTTP response that records whether it came through a proxy pod, and rejects truncated headers.
+
+    A proxy pod identifies itself by sending ``100 Proxied`` ahead of the real response. http.client silently skips that
+    line and accepts truncated headers, so this class inspects the raw lines as they are read.
+    """
 
     is_proxied = False
 

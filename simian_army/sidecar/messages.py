@@ -44,8 +44,10 @@ ENDING = "simian-army/ending"
 """The pod annotation that the agent sets to make the sidecar end the fault.
 
 The agent sets it to the current time once the Service no longer routes to the proxy pods, either because the agent
-restored the Service or because another user or controller overwrote it. Clients of an external host may keep connecting
-until their cached DNS records expire.
+restored the Service or because another user or controller overwrote it.
+
+If the fault targets an external host, clients are redirected through DNS. They may therefore keep connecting to the
+proxy pods after the annotation is set, until their cached DNS records expire.
 """
 
 
@@ -180,8 +182,8 @@ FIRST_PORT = 28474
 def forwarded_ports(ports: Sequence[ProxiedPort], first_port: int = FIRST_PORT) -> tuple[ProxiedPort, ...]:
     """Return copies of ``ports`` that make toxiproxy connect to the local forwarder instead of the real upstreams.
 
-    Each copy points to its own port on 127.0.0.1, numbered from ``first_port``. Ports that toxiproxy listens on are
-    skipped.
+    Each copy points to its own port on 127.0.0.1. The port numbers count up from ``first_port``, skipping any that
+    toxiproxy itself listens on.
     """
     listened = {port.listen for port in ports}
     free = (number for number in range(first_port, 65536) if number not in listened)

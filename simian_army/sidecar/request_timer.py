@@ -75,7 +75,7 @@ class RequestTimer:
                 self._results.append(((self._clock.monotonic() - began) * 1000, is_proxied))
 
     def result(self) -> Measurement | None:
-        """Return the measurement, or None if nothing was measured."""
+        """Summarise the most recent requests and their response times. Return None if no request has finished."""
         results = tuple(self._results)
         if not results:
             return None

@@ -44,7 +44,7 @@ _REPORT = 2.0  # seconds between two reports that differ only in numbers
 
 
 class Locations(Value):
-    """Where the sidecar finds toxiproxy, the forwarder and its files."""
+    """The file paths that the sidecar uses, and the addresses of toxiproxy and the forwarder."""
 
     toxiproxy: str = API
     forwarder_port: int = FIRST_PORT

@@ -32,7 +32,7 @@ class Toxic(Value):
 
 
 class ToxiproxyApi:
-    """A client for toxiproxy's HTTP API with one persistent connection.
+    """A client for toxiproxy's HTTP API. It reuses one connection, and reconnects when necessary.
 
     ``opened`` is the number of connections opened so far.
     """

@@ -56,7 +56,7 @@ def resolve_host(name: str) -> list[str]:
 
 
 def parse_networks(texts: Iterable[str]) -> tuple[IPv4Network | IPv6Network, ...]:
-    """Parse networks and single addresses."""
+    """Parse CIDR ranges such as ``10.0.0.0/8``. A plain IP address becomes a network with one address."""
     return tuple(ip_network(text, strict=False) for text in texts)
 
 

@@ -63,9 +63,9 @@ SAMPLES: Mapping[str, type[Samples]] = {
 class CloudWorld:
     """An embedded mock of AWS with one account and one region.
 
-    Requires the ``demo`` extra (moto). Only one instance can exist in a process at a time.
+    Requires the ``demo`` extra (moto). A process can have only one ``CloudWorld`` at a time.
 
-    The target kinds are ``instance``, ``asg``, ``member`` (an instance in an Auto Scaling Group) and those in
+    The target kinds are ``instance``, ``asg``, ``member`` (an instance in an Auto Scaling group) and those in
     ``aws_samples``. ``role`` is an optional IAM role that lets a fault schedule the restart of an instance that it
     stops.
     """
@@ -117,7 +117,7 @@ class CloudWorld:
         return self._samples.setdefault(kind, SAMPLES[kind](self._client, self._server))
 
     def look(self) -> Json:
-        """Return a snapshot of every instance, Auto Scaling Group, schedule and sample resource."""
+        """Return a snapshot of every instance, Auto Scaling group, schedule and sample resource."""
         return {
             **{name: {**item, "Tags": _without_marks(item.get("Tags", {}))} for name, item in self._others().items()},
             **{f"schedule {name}": {} for name in self._schedules()},
@@ -170,7 +170,7 @@ class CloudWorld:
         self._tag(target, {"theirs": FOREIGN_VALUE})
 
     def remove(self, target: Target) -> None:
-        """Delete the target. If it is an Auto Scaling Group, its instances are terminated too."""
+        """Delete the target. If it is an Auto Scaling group, its instances are terminated too."""
         if samples := self._made_by.get(target.id):
             samples.remove(target)
         elif target.kind == "instance":
@@ -179,7 +179,7 @@ class CloudWorld:
             self._scaling.delete_auto_scaling_group(AutoScalingGroupName=target.name, ForceDelete=True)
 
     def clear(self, target: Target) -> None:
-        """Clean up after a test: delete the target, its Auto Scaling Group if any, and all EventBridge schedules."""
+        """Clean up after a test: delete the target, its Auto Scaling group if any, and all EventBridge schedules."""
         if samples := self._made_by.pop(target.id, None):
             samples.remove(target)
         group_name = self._groups_of.pop(target.id, "")

@@ -16,7 +16,8 @@ MAX_CALLS = 500
 _VALUE_MODULES = ("builtins", "datetime", "collections", "simian_army.core.model", "simian_army.core.ports.kubernetes")
 """The modules that define plain data types.
 
-If a call returns any other type, the result is treated as a port (a platform client), and its calls are recorded too.
+If a platform client's method returns a type from any other module, the result is assumed to be another client, and
+calls to it are recorded too.
 """
 
 _BATCH_CALLS = ("patch_all", "evict_all")
@@ -27,7 +28,7 @@ class ProcessDied(BaseException):
 
 
 class TooManyCalls(BaseException):
-    """A fault kind made more than ``MAX_CALLS`` calls."""
+    """Raised if a fault kind calls the platform more than ``MAX_CALLS`` times, which suggests an infinite loop."""
 
 
 class Failure(StrEnum):

@@ -25,7 +25,7 @@ class World(Protocol):
     def key(self) -> bytes: ...
 
     def port(self) -> Any:
-        """Return a new connection, to be passed to the fault kind's constructor."""
+        """Return a new connection to the test platform, to be passed to the fault kind's constructor."""
         ...
 
     def target(self, kind: str) -> Target:
@@ -88,12 +88,15 @@ class World(Protocol):
         ...
 
     def close(self) -> None:
-        """Stop the platform."""
+        """Shut down the test environment."""
         ...
 
 
 class OtherPlace(Value):
-    """A connection to the wrong cluster, account, region or server. ``writes`` counts the writes made there."""
+    """A connection to a cluster, account, region or server other than the one in which the fault was injected.
+
+    ``writes`` returns the number of writes made there.
+    """
 
     name: str
     port: Any

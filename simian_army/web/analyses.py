@@ -45,7 +45,7 @@ class Analysis(Struct):
 
 
 class Analyses(Struct):
-    """The current analysis of each rollout."""
+    """Tracks the current canary analysis of each rollout."""
 
     _current: dict[Hashable, Analysis] = field(default_factory=dict)
 

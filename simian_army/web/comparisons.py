@@ -1,6 +1,7 @@
 """The routes that rollout tools poll to learn whether the new release is worse than the old one.
 
-Argo Rollouts treats any 200 response that is not JSON as a success, and Flagger looks only at the status code.
+The two supported tools read the verdict differently. Argo Rollouts reads the body, which must be JSON, because it
+treats any other 200 response as a success. Flagger ignores the body, so its webhooks give the verdict as a status code.
 """
 
 from __future__ import annotations

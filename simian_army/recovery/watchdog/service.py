@@ -172,8 +172,9 @@ class WatchdogService:
 
         The system clock may be wrong, so the result is capped at the fault's duration.
 
-        ``acknowledged`` means that the watchdog saw this record before it was restarted. The clock may have been set
-        back since then, so the current time is assumed to be no earlier than the last heartbeat before the restart.
+        ``acknowledged`` means that an earlier watchdog process already saw this record. The clock may have been set
+        back since then, so the current time is assumed to be no earlier than the last heartbeat before this process
+        started.
         """
         hold, now = record.fault.hold, self.clock.now()
         if acknowledged:

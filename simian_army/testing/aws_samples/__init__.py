@@ -1,4 +1,4 @@
-"""Sample resources for ``CloudWorld``, other than plain instances and Auto Scaling Groups, grouped by service."""
+"""Sample resources for ``CloudWorld``, which itself creates only plain instances and Auto Scaling groups."""
 
 from __future__ import annotations
 

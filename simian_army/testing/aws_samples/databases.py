@@ -35,7 +35,7 @@ class Clusters(_Tagged):
     kind: ClassVar[str] = "database"
 
     def make(self, name: str, tags: Mapping[str, str], engine: str = "aurora-postgresql", zones: str = "ab") -> None:
-        """Create a cluster with one instance in each of ``zones``."""
+        """Create an Aurora cluster with one instance per zone. ``zones`` has one letter for each, as in ``"ab"``."""
         rds, cluster = self.client("rds"), {"DBClusterIdentifier": name, "Engine": engine}
         rds.create_db_cluster(**cluster, **_LOGIN, Tags=_listed(tags))
         for number, zone in enumerate(zones, 1):
@@ -82,7 +82,7 @@ class MultiAzInstances(_Tagged):
 
 
 class Caches(_Tagged):
-    """Caches with cluster mode disabled, each with the primary NAME-001 and the replica NAME-002."""
+    """ElastiCache clusters with cluster mode disabled, each with the primary NAME-001 and the replica NAME-002."""
 
     kind: ClassVar[str] = "cache"
     size: ClassVar[Mapping[str, Any]] = {"ReplicasPerNodeGroup": 1}
@@ -109,7 +109,7 @@ class Caches(_Tagged):
 
 
 class CacheShards(Caches):
-    """Caches with cluster mode enabled, each with two shards (0001 and 0002) and two nodes per shard."""
+    """ElastiCache clusters with cluster mode enabled, each with two shards (0001 and 0002) and two nodes per shard."""
 
     size: ClassVar[Mapping[str, Any]] = {"ClusterMode": "enabled", "NumNodeGroups": 2, "ReplicasPerNodeGroup": 1}
 

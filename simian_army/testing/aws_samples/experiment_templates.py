@@ -97,7 +97,7 @@ class ExperimentTemplates(Samples):
 class WideExperimentTemplates(ExperimentTemplates):
     """Sample FIS templates that target many types of resource.
 
-    Checking a template requires extra API requests for some resource types, and these samples trigger all of them.
+    For some resource types, checking a template takes extra API requests. These samples exercise every such request.
     """
 
     def steps(self, name: str) -> Mapping[str, tuple[Json, Json]]:

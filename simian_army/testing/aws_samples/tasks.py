@@ -18,7 +18,7 @@ class TaskSamples(Samples):
     kind: ClassVar[str] = "task"
 
     def make(self, name: str, tags: Mapping[str, str], cluster: str = CLUSTER, **settings: Any) -> None:
-        """Create a service. ``settings`` are additional CreateService parameters, such as ``desiredCount``."""
+        """Create an ECS service. ``settings`` are additional CreateService parameters, such as ``desiredCount``."""
         ecs = self.client("ecs")
         if not ecs.describe_clusters(clusters=[cluster])["clusters"]:
             ecs.create_cluster(clusterName=cluster)

@@ -1,4 +1,4 @@
-"""Load balancers, Auto Scaling Groups and EKS clusters in three zones, with zonal shift enabled."""
+"""Load balancers, Auto Scaling groups and EKS clusters in three zones, with zonal shift enabled."""
 
 from __future__ import annotations
 
@@ -119,13 +119,13 @@ class BalancerSamples(ZonalSamples):
 
 
 class GroupSamples(ZonalSamples):
-    """Auto Scaling Groups whose instances inherit the group's tags."""
+    """Auto Scaling groups whose instances inherit the group's tags."""
 
     kind: ClassVar[str] = "asg"
     service: ClassVar[str] = "autoscaling"
 
     def make(self, name: str, tags: Mapping[str, str], counts: Sequence[int] = (1, 1, 1)) -> None:
-        """Create a group with ``counts[i]`` instances in the i-th zone.
+        """Create an Auto Scaling group with ``counts[i]`` instances in the i-th zone.
 
         The instances are started separately and attached, because moto would launch them all in one zone.
         """
@@ -144,7 +144,7 @@ class GroupSamples(ZonalSamples):
         self._enable(self.described(name)["AutoScalingGroupARN"])
 
     def described(self, name: str) -> Json:
-        """Return the AWS API's description of the Auto Scaling Group."""
+        """Return the AWS API's description of the Auto Scaling group."""
         (group,) = self.client("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[name])[
             "AutoScalingGroups"
         ]

@@ -1,7 +1,7 @@
 """Check that a revert does not falsely report success if the fault's mark (annotation or tag) has been removed.
 
-This check only warns, because an earlier version of the example plug-in ``examples/cut`` had this bug, and so do the
-plug-ins that were copied from it.
+This check warns instead of failing, because existing plug-ins would fail it: an earlier version of the example plug-in
+``examples/cut`` falsely reported success, and so do the plug-ins that were copied from it.
 """
 
 from __future__ import annotations

@@ -35,7 +35,10 @@ def check_other_place(harness: FaultHarness) -> None:
 
 
 def _revert_through(harness: FaultHarness, place: OtherPlace, fault: Fault, mark: Mark) -> list[Evidence]:
-    """Revert as the agent and the watchdog do, both individually and in a batch, and return each result."""
+    """Try to revert the fault while connected to the wrong cluster, account or server, and return the results.
+
+    Like the agent and the watchdog, this uses ``revert`` and, if the fault kind has it, ``revert_all``.
+    """
     kind = harness.make(place.port)
     add_new_names(type(kind))
     reverts: list[Callable[[], Evidence]] = [lambda: kind.revert(fault, mark)]
