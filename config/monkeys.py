@@ -245,10 +245,7 @@ HINTS = {
         ),
         "toxiproxy": ("selecting by owner kind is supported only on kubernetes", "use `names` to select proxies"),
     },
-    "kinds": {
-        "kubernetes": ("`kinds` is supported only on aws", "on kubernetes, use `owners`"),
-        "toxiproxy": ("`kinds` is supported only on aws", "remove it"),
-    },
+    "kinds": {"toxiproxy": ("proxies are the only kind of target on toxiproxy", "remove `kinds`")},
     "min_age": {"toxiproxy": ("toxiproxy does not report the age of a proxy", "remove `min_age`")},
     "nodes": {
         "aws": ("`nodes` is supported only on kubernetes", "on aws, use `names` or `labels` to select instances"),
@@ -294,7 +291,7 @@ class Select(Section):
     names: Annotated[Patterns, Some] = Field(default=(), description="Names of targets.")
     kinds: Annotated[tuple[str, ...], Some] = Field(
         default=(),
-        description="Target kinds to select, such as `database` or `cache`, for faults that support several.",
+        description="Target kinds to select: on AWS, for example `cache`; for the `resilience` monkey, also `rollout`.",
     )
     namespaces: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Namespaces. Kubernetes only.")
     namespace_labels: Query = Field(

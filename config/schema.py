@@ -241,6 +241,9 @@ class MonkeyEntry(Section):
             unused = sorted({"hold", "steady_state", "traffic", "judge", "stages", "announce"} & self.model_fields_set)
             hint = "remove this key, and configure tests in the `resilience` section"
             wrong += [(key, "does not apply to the `resilience` monkey", hint) for key in unused]
+        elif self.select.kinds and self.on == "kubernetes":
+            why = "on Kubernetes, only the `resilience` monkey supports `kinds`"
+            wrong.append(("select.kinds", why, "to select pods by the kind of their workload, use `owners`"))
         if self.traffic and self.on != "kubernetes":
             wrong.append(
                 (

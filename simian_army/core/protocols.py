@@ -362,7 +362,7 @@ class ConfiguredMonkey(Value, dict=True):
             try:
                 return list(self.platform.find(part))
             except PlatformError as failed:
-                unchecked = f"the rules for {plural(part.kind)} were not checked: " if is_optional else ""
+                unchecked = f"{plural(part.kind)} were not checked: " if is_optional else ""
                 return f"{', '.join(part.scopes)}: {unchecked}{failed}"
 
         with ThreadPoolExecutor(min(8, len(parts) or 1), "search") as pool:

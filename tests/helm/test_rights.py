@@ -53,6 +53,7 @@ CONFIGS: dict[str, dict[str, Any]] = {
     "rules as a gate": values(strikes("node-cordon"), namespaces=["shop"], safety={"conformity": ["node-loss"]}),
     "after rollouts": values({**strikes("pod-evict"), "schedule": {"after": "rollout"}}, namespaces=["shop"]),
     "policies": values(strikes("node-cordon"), namespaces=["shop"], safety={"policies": ["require-probes"]}),
+    "tests of Argo Rollouts": values({"use": "resilience", "select": {"kinds": ["rollout"]}}, namespaces=["shop"]),
     "resilience tests": values({"use": "resilience"}, namespaces=["shop"]),
     "slow connections": values({"use": "latency"}, namespaces=["shop"]),
     "elsewhere": values(

@@ -16,6 +16,17 @@ from simian_army.embedded.kube.request import Request as ApiRequest
 from tests.stories.shop import Json, Shop, events
 from tests.stub_server import Reply, Request
 
+ROLLOUT_CRD = {
+    "apiVersion": "apiextensions.k8s.io/v1",
+    "kind": "CustomResourceDefinition",
+    "metadata": {"name": "rollouts.argoproj.io"},
+    "spec": {
+        "group": "argoproj.io",
+        "scope": "Namespaced",
+        "names": {"plural": "rollouts", "kind": "Rollout"},
+        "versions": [{"name": "v1alpha1", "served": True, "storage": True, "subresources": {"status": {}}}],
+    },
+}
 OPTED_IN = {"simian-army/rollback": "enabled"}
 NEW = "example.invalid/app:2"
 

@@ -7,21 +7,8 @@ import pytest
 from simian_army.agent.immune import argo
 from simian_army.cli.check import check
 from simian_army.core.events import Phase
-from tests.stories.rollouts import OPTED_IN, HealthPage, break_page, leading, outcomes, rounds
+from tests.stories.rollouts import OPTED_IN, ROLLOUT_CRD, HealthPage, break_page, leading, outcomes, rounds
 from tests.stories.shop import Json, Shop, events, skip_time, workload
-
-VERSION = {"name": "v1alpha1", "served": True, "storage": True, "subresources": {"status": {}}}
-DEFINITION = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": "rollouts.argoproj.io"},
-    "spec": {
-        "group": "argoproj.io",
-        "scope": "Namespaced",
-        "names": {"plural": "rollouts", "kind": "Rollout"},
-        "versions": [VERSION],
-    },
-}
 
 
 @pytest.fixture
@@ -29,7 +16,7 @@ def canary(shop: Shop) -> Shop:
     """The shop with the Rollout ``app``, whose revision 1 is stable."""
     rollout = workload("Rollout", "app", {}) | {"apiVersion": "argoproj.io/v1alpha1"}
     rollout["metadata"]["labels"] = OPTED_IN
-    shop.create(DEFINITION, rollout)
+    shop.create(ROLLOUT_CRD, rollout)
     begin(shop, 1)
     set_status(shop, stableRS="hash1")
     return shop

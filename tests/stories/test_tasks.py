@@ -154,7 +154,7 @@ def test_services_that_cannot_be_read_are_unchecked_and_the_rest_is_checked(ecs:
         done = simian("conform")
         assert "can be targeted now" in simian("why", "web").stdout
     assert "asg-one-zone" in done.stdout
-    assert "the rules for services were not checked" in done.stdout + done.stderr
+    assert "services were not checked" in done.stdout + done.stderr
 
 
 def test_a_fleet_without_the_fault_asks_ecs_nothing_unless_it_names_a_rule(ecs: Containers) -> None:

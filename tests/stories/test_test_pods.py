@@ -15,12 +15,14 @@ from simian_army.faults.kubernetes.resilience.running_pod import Stopped
 from simian_army.faults.kubernetes.resilience.session import Session
 from simian_army.results.runs import result_of
 from tests.stories.game_days import write_steps
-from tests.stories.shop import ALWAYS_BLACKOUT, EVICT_PODS, Shop, denials, events, revert_all, run_monkey
+from tests.stories.rollouts import ROLLOUT_CRD
+from tests.stories.shop import ALWAYS_BLACKOUT, EVICT_PODS, Shop, denials, events, revert_all, run_monkey, workload
 from tools.cluster.waiting import until
 from tools.command import run_simian
 
 OPT_IN = "simian-army/resilience"
 TESTS = "{name: tests, use: resilience, on: kubernetes, schedule: {every: 1h}, with: {only: [shutdown]}}"
+WITH_ROLLOUTS = TESTS.replace("with:", "select: {kinds: [deployment, rollout]}, with:")
 PASSED = ResilienceTest("shutdown", evidence="served", is_complete=True)
 
 
@@ -203,3 +205,33 @@ def test_game_day_refuses_a_test(shop, results, step):
     results.append(PASSED)
     done = simian(shop, "gameday", str(write_steps(shop, step)))
     assert (done.returncode, "simian test" in done.stderr) == (2, True), done
+
+
+@pytest.mark.parametrize(("monkey", "names"), [(TESTS, {"web"}), (WITH_ROLLOUTS, {"web", "app"})])
+def test_rollouts_are_selected_on_request(shop, monkey, names):
+    shop.create(ROLLOUT_CRD, workload("Rollout", "app", {}) | {"apiVersion": "argoproj.io/v1alpha1"})
+    shop.label("Rollout", "app", OPT_IN, "enabled")
+    shop.configure(monkey, dry_run=True)
+    with shop.app() as app:
+        assert {target.name for target in run_monkey(app, "tests").candidates.eligible} == names
+
+
+@pytest.mark.parametrize(("monkey", "verbs"), [(TESTS, []), (WITH_ROLLOUTS, [["get", "list"]])])
+def test_rbac_covers_selected_rollouts(shop, monkey, verbs):
+    shop.configure(monkey)
+    objects = json.loads(simian(shop, "rbac", "--json", "-n", "simian").stdout)["items"]
+    rules = [rule for obj in objects for rule in obj.get("rules", ())]
+    assert [rule["verbs"] for rule in rules if "rollouts" in rule["resources"]] == verbs
+
+
+@pytest.mark.parametrize(("use", "kind"), [("resilience", "statefulset"), ("chaos", "pod")])
+def test_unsupported_kinds_are_rejected(shop, use, kind):
+    shop.configure(f"{{name: a, use: {use}, on: kubernetes, schedule: {{every: 1h}}, select: {{kinds: [{kind}]}}}}")
+    done = simian(shop, "plan")
+    assert (done.returncode, "monkeys[0].select.kinds" in done.stderr) == (2, True), done
+
+
+def test_check_applies_the_cooldown_only_to_faults(shop):
+    shop.configure(TESTS, EVICT_PODS, budget="cooldown: 30d")
+    output = simian(shop, "check").stdout
+    assert ("monkeys[0].schedule" in output, "monkeys[1].schedule" in output) == (False, True), output

@@ -108,6 +108,11 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
   {{- $rows = append $rows (dict "who" (list "agent" "leaver") "where" "around" "group" .group "resources" (list .resource) "verbs" (list "get" "list") "when" "" "names" "") -}}
   {{- $rows = append $rows (dict "who" (list "agent") "where" "around" "group" .group "resources" (list (printf "%s/scale" .resource)) "verbs" (list "get") "when" "" "names" "") -}}
 {{- end -}}
+{{- range $config.monkeys -}}
+  {{- if has "rollout" (dig "kinds" list (.select | default dict) | toStrings) -}}
+    {{- $rows = append $rows (dict "who" (list "agent") "where" "near" "group" "argoproj.io" "resources" (list "rollouts") "verbs" (list "get" "list") "when" "" "names" "") -}}
+  {{- end -}}
+{{- end -}}
 {{- $runs := dig "platforms" "kubernetes" "exec" false $config -}}
 {{- range $mine -}}
   {{- if or $runs (ne .resource "pods/exec") -}}

@@ -20,6 +20,7 @@ from simian_army.core.model import ASKED, Evidence, Target
 from simian_army.core.patterns import Scopes, is_any_of, matches_patterns
 from simian_army.core.plugins import installed
 from simian_army.core.protocols import ConfiguredMonkey
+from simian_army.core.resilience import RESILIENCE
 from simian_army.core.targets import OPT_OUT, OWNER, owners_of
 from simian_army.core.text import join_first, span
 from simian_army.core.workload_facts import SOURCES
@@ -78,7 +79,6 @@ def target_questions(
     matches no target and no ``watched`` workload.
     """
     number_of = {section.name: number for number, section in enumerate(loaded.settings.monkeys)}
-    max_percent = loaded.settings.safety.budget.max_percent
     all_found, is_complete = list(watched), True
     for entry in entries:
         try:
@@ -96,20 +96,31 @@ def target_questions(
             yield _ask(
                 loaded, f"{key}.select", f"{entry.name} matches no targets", "check the names and labels in `select`"
             )
-            continue
-        largest = _largest_group(found)
-        members = largest if entry.pace else found  # with a pace, the mode counts within each group
-        is_selected_by_mode = entry.group_pace(()) is None and not loaded.settings.monkeys[number].schedule.after
-        if is_selected_by_mode and not entry.monkey.want(members, _Highest()):
-            problem = f"the monkey's mode selects 0 of {len(members)} targets"
-            yield _ask(loaded, f"{key}.with", problem, "increase the number or percentage in `mode`")
-        elif max_percent and found[0].kind == "pod" and len(largest) * max_percent < 100:
-            yield _ask(loaded, *_about_share(max_percent, len(largest)))
-        eligible = screen_targets(context, entry, found).eligible
-        yield from _ask_all(loaded, _about_cooldown(loaded, number, eligible))
-        yield from _ask_all(loaded, limits_on_reach(loaded.settings, number, eligible, context))
+        elif entry.use != RESILIENCE:  # tests have no mode, and use neither the fault budget nor the cooldown
+            yield from _ask_all(loaded, _about_limits(loaded, number, entry, found, context))
     if is_complete and not any(target.kind == "node" for target in all_found):  # a node can run any team's pods
         yield from _ask_all(loaded, _about_owners(loaded, all_found))
+
+
+def _about_limits(
+    loaded: LoadedConfig, number: int, entry: ConfiguredMonkey, found: Sequence[Target], context: EngineContext
+) -> Iterator[OddSetting]:
+    """Yield a warning for each mode or budget setting that would leave some of a monkey's runs without a fault.
+
+    ``number`` is the monkey's index in the configuration, and ``found`` holds the targets that it selects.
+    """
+    max_percent = loaded.settings.safety.budget.max_percent
+    largest = _largest_group(found)
+    members = largest if entry.pace else found  # with a pace, the mode counts within each group
+    is_selected_by_mode = entry.group_pace(()) is None and not loaded.settings.monkeys[number].schedule.after
+    if is_selected_by_mode and not entry.monkey.want(members, _Highest()):
+        problem = f"the monkey's mode selects 0 of {len(members)} targets"
+        yield f"monkeys[{number}].with", problem, "increase the number or percentage in `mode`"
+    elif max_percent and found[0].kind == "pod" and len(largest) * max_percent < 100:
+        yield _about_share(max_percent, len(largest))
+    eligible = screen_targets(context, entry, found).eligible
+    yield from _about_cooldown(loaded, number, eligible)
+    yield from limits_on_reach(loaded.settings, number, eligible, context)
 
 
 def _about_share(max_percent: int, pods: int) -> OddSetting:

@@ -378,7 +378,9 @@ def _for_searches(program: Program, needs: PermissionNeeds) -> Iterator[Grant]:
     for selector in needs.finds if program == "agent" else ():
         kind = find_kind(selector.kind)
         scopes = _scopes("near", needs) if kind.namespaced else ("",)
-        yield from (Grant(scope, kind.group, kind.plural, "list") for scope in scopes)
+        # Faults declare `get` on their own targets, except on Argo Rollouts, which a monkey selects only on request.
+        verbs = ("get", "list") if kind == ARGO_ROLLOUT else ("list",)
+        yield from (Grant(scope, kind.group, kind.plural, verb) for scope in scopes for verb in verbs)
 
 
 def _applies(when: str, needs: PermissionNeeds) -> bool:

@@ -37,7 +37,7 @@ def test_conform_reports_templates_only_in_a_fleet_with_the_fault(
 
     with failing(account.world.server, "fis:ListExperimentTemplates"):
         assert conform(config=file) == 0
-    assert "the rules for experiment-templates were not checked" in printed(capsys)
+    assert "experiment-templates were not checked" in printed(capsys)
 
     file.write_text(file.read_text().replace("fault: fis", "fault: instance-stop"))
     account.world.server.asked.clear()
