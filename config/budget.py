@@ -76,7 +76,7 @@ class MonkeyBudget(Section):
         default=None, description="Maximum number of faults started within 24 hours. `1/3` means one every 3 days."
     )
     per_group: Limit = Field(
-        default=None, description="Maximum number of active faults in one group (a workload or an Auto Scaling Group)."
+        default=None, description="Maximum number of active faults in one group (a workload or an Auto Scaling group)."
     )
     per_namespace: Limit = Field(default=None, description="Maximum number of active faults in one namespace.")
     per_node: Limit = Field(default=None, description="Maximum number of active faults on one node.")
@@ -84,10 +84,17 @@ class MonkeyBudget(Section):
     per_region: Limit = Field(default=None, description="Maximum number of active faults in one region.")
     max_percent: MaxPercent = Field(
         default=None,
-        description="Maximum percentage of a group's pods or instances affected at the same time, rounded down.",
+        description=(
+            "Maximum percentage of a group's pods or instances affected at the same time. "
+            "The resulting count is rounded down."
+        ),
     )
     max_percent_namespace: MaxPercent = Field(
-        default=None, description="Maximum percentage of a namespace's targets affected at the same time, rounded down."
+        default=None,
+        description=(
+            "Maximum percentage of a namespace's targets affected at the same time. "
+            "The resulting count is rounded down."
+        ),
     )
     cooldown: Annotated[Gap | None, BeforeValidator(_parse_cooldown)] = Field(
         default=None, description="Minimum time from the start of one fault to the start of the next in the same group."

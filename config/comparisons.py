@@ -76,7 +76,7 @@ class ComparisonSection(JudgeSection):
             )
         elif self.last > MOST_SAMPLES * every:
             why = f"sampling every {span(every)} for {span(self.last)} would exceed the limit of {MOST_SAMPLES} samples"
-            yield "last", why, "use a shorter period, or increase `every`"
+            yield "last", why, "reduce `last`, or increase `every`"
 
 
 def wrong_names(comparisons: Mapping[str, ComparisonSection]) -> list[tuple[str, str, str]]:

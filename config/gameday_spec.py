@@ -52,7 +52,7 @@ class ObjectStep(Section):
         default=timedelta(0),
         le=LONGEST_HOLD,
         description=(
-            "Time to wait after the step, such as 30s. Use `ask` to pause until a user resumes the game day (`go-on`)."
+            "Time to wait after the step, such as 30s. Use `ask` to pause until a user sends the `go-on` command."
         ),
     )
     overlap: bool = Field(default=False, description="Start the next step while this fault is still active.")

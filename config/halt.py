@@ -24,7 +24,7 @@ class HaltSection(Section):
         pattern=NAME,
         max_length=63,
         description=(
-            "Namespace of the halt ConfigMap. If set, `simian halt` also annotates that ConfigMap. If not, an "
+            "Namespace of the halt ConfigMap. If set, `simian halt` also annotates the ConfigMap. If unset, an "
             "in-cluster agent uses its own namespace, and an agent outside the cluster does not read the ConfigMap."
         ),
     )

@@ -65,14 +65,14 @@ class JudgeMetric(Section):
     missing: float | None = Field(
         default=None,
         examples=[0],
-        description="Value to use for missing data, such as `0` for errors. By default, gaps are not filled.",
+        description="Value to use for missing data, such as `0` for an error count. By default, gaps are not filled.",
     )
     fatal: Annotated[float, BeforeValidator(parse_times)] = Field(
         default=FATAL,
         examples=["5x"],
         description=(
-            "Regression factor that fails the comparison regardless of the other metrics. For example, `5x` fails it "
-            "if this metric is clearly five times worse than in the control group. Does not apply to `info` metrics."
+            "Fail the comparison, regardless of other metrics, if this metric is worse than the control group's by "
+            "more than this factor (such as `5x`), with statistical confidence. Does not apply to `info` metrics."
         ),
     )
     limit: float | None = Field(
@@ -130,7 +130,7 @@ class JudgeMetric(Section):
         elif not any(MEMBERS in value for value in self.dimensions.values()):
             yield (
                 "dimensions",
-                "one dimension must be set to $members, or both sides of the comparison would read the same data",
+                "one dimension must be set to $members, or the affected and control groups would read the same data",
                 "use a setting such as {InstanceId: $members}",
             )
 

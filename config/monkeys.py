@@ -56,7 +56,7 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
     if monkey.announce is None:
         return
     if monkey.on != "kubernetes":
-        why = f"`announce` is not supported on {monkey.on}, because owners opt out with a Kubernetes annotation"
+        why = f"`announce` is not supported on {monkey.on}, because opting out requires a Kubernetes annotation"
         yield "announce", why, "remove `announce`, and use `simian plan --ical` to list upcoming runs"
     if monkey.schedule.after:
         why = "a run triggered by a rollout cannot be announced in advance"
@@ -151,7 +151,7 @@ class Stages(Section):
     """Limits the number of targets per run. The limit starts low, and rises in stages as runs succeed."""
 
     steps: tuple[Annotated[Amount, BeforeValidator(_parse_step)], ...] = Field(
-        description="Limit on targets per run at each stage, as a number or a percentage of the eligible targets."
+        description="Maximum number of targets per run for each stage: a count, or a percentage of eligible targets."
     )
     widen_after: int = Field(
         default=5,
@@ -205,8 +205,8 @@ class Segment(Section):
                 known = " and ".join(platforms)
                 yield (
                     f"segment.{word}",
-                    f"{on} targets cannot be segmented by {word}",
-                    f"`{word}` is supported only on {known}; `percent` works on every platform",
+                    f"`segment.{word}` is not supported on {on}",
+                    f"use `percent`, which works on every platform (`{word}` requires {known})",
                 )
 
 
@@ -225,31 +225,31 @@ SIMILARITY = 0.8
 HINTS = {
     "labels": {"toxiproxy": ("proxies have no labels", "use `names` instead")},
     "annotations": {
-        "aws": ("annotations are supported only on kubernetes", "on aws, use `labels` to match tags"),
-        "toxiproxy": ("annotations are supported only on kubernetes", "use `names` to select proxies"),
+        "aws": ("annotations are supported only on Kubernetes", "on AWS, use `labels` to match tags"),
+        "toxiproxy": ("annotations are supported only on Kubernetes", "use `names` to select proxies"),
     },
     "namespace_labels": {
         "aws": (
-            "`namespace_labels` is supported only on kubernetes",
-            "on aws, use `regions`, or use `labels` to match tags",
+            "`namespace_labels` is supported only on Kubernetes",
+            "on AWS, use `regions`, or use `labels` to match tags",
         ),
         "toxiproxy": (
-            "`namespace_labels` is supported only on kubernetes",
+            "`namespace_labels` is supported only on Kubernetes",
             "use `names` or `endpoints` to select proxies",
         ),
     },
     "owners": {
         "aws": (
-            "selecting by owner kind is supported only on kubernetes",
-            "on aws, use `labels` to match the tag aws:autoscaling:groupName",
+            "selecting by owner kind is supported only on Kubernetes",
+            "on AWS, use `labels` to match the tag aws:autoscaling:groupName",
         ),
-        "toxiproxy": ("selecting by owner kind is supported only on kubernetes", "use `names` to select proxies"),
+        "toxiproxy": ("selecting by owner kind is supported only on Kubernetes", "use `names` to select proxies"),
     },
     "kinds": {"toxiproxy": ("proxies are the only kind of target on toxiproxy", "remove `kinds`")},
     "min_age": {"toxiproxy": ("toxiproxy does not report the age of a proxy", "remove `min_age`")},
     "nodes": {
-        "aws": ("`nodes` is supported only on kubernetes", "on aws, use `names` or `labels` to select instances"),
-        "toxiproxy": ("`nodes` is supported only on kubernetes", "use `endpoints` to select proxies"),
+        "aws": ("`nodes` is supported only on Kubernetes", "on AWS, use `names` or `labels` to select instances"),
+        "toxiproxy": ("`nodes` is supported only on Kubernetes", "use `endpoints` to select proxies"),
     },
     "zones": {"toxiproxy": ("proxies do not belong to availability zones", "use `endpoints` to select proxies")},
 }
@@ -291,7 +291,10 @@ class Select(Section):
     names: Annotated[Patterns, Some] = Field(default=(), description="Names of targets.")
     kinds: Annotated[tuple[str, ...], Some] = Field(
         default=(),
-        description="Target kinds to select: on AWS, for example `cache`; for the `resilience` monkey, also `rollout`.",
+        description=(
+            "Kinds of target to select, such as `cache` on AWS or `rollout` on Kubernetes. "
+            "On Kubernetes, only the `resilience` monkey supports this key."
+        ),
     )
     namespaces: Annotated[KubernetesPatterns, Some] = Field(default=(), description="Namespaces. Kubernetes only.")
     namespace_labels: Query = Field(

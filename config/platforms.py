@@ -243,7 +243,8 @@ class Aws(Section):
             )
         if len(self.accounts) > 1 and "{account}" not in self.role:
             raise ValueError(
-                "multiple accounts require a role in each account: set `role` to arn:aws:iam::{account}:role/NAME"
+                "with multiple accounts, each needs its own role: set `role` to arn:aws:iam::{account}:role/NAME "
+                "({account} is filled in automatically)"
             )
         return self
 

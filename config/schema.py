@@ -180,7 +180,9 @@ class MonkeyEntry(Section):
     stages: Stages | None = Field(
         default=None, description="Start with a few targets, and widen the selection as runs succeed."
     )
-    segment: Segment | None = Field(default=None, description="Restrict this monkey to a subset of the targets.")
+    segment: Segment | None = Field(
+        default=None, description="Restrict this monkey's targets by namespace, zone, version or percentage."
+    )
     approval: Approval | None = Field(
         default=None, description="Wait for a person's approval before each fault. Kubernetes only."
     )
@@ -248,7 +250,7 @@ class MonkeyEntry(Section):
             wrong.append(
                 (
                     "traffic",
-                    f"`traffic` is supported only on kubernetes, not {self.on}",
+                    f"`traffic` is supported only on Kubernetes, not {self.on}",
                     "use an `http` probe in `steady_state`",
                 )
             )
@@ -256,7 +258,7 @@ class MonkeyEntry(Section):
             wrong.append(
                 (
                     "schedule.after",
-                    f"rollouts are supported only on kubernetes, not {self.on}",
+                    f"rollouts are supported only on Kubernetes, not {self.on}",
                     "use `every`, `cron` or `mtbf`",
                 )
             )
@@ -337,7 +339,10 @@ class Settings(Section):
     seed: str = Field(default="", description="Seed for all random choices. Defaults to a value derived from `key`.")
     platforms: Platforms = Field(
         examples=["{kubernetes: {context: shop-eu}}"],
-        description="Platforms to connect to. At least one is required. Embedded and real platforms cannot be mixed.",
+        description=(
+            "Platforms to connect to. At least one is required. "
+            "Real and simulated (`embedded`) platforms cannot be mixed."
+        ),
     )
     safety: Safety = optional_section("Safety limits and conditions for all faults.")
     calendars: Mapping[str, tuple[BlackoutSection, ...]] = Field(
@@ -448,7 +453,7 @@ class Settings(Section):
             raise LocatedError([("immune.after_fault", why, hint)])
         if self.immune.after_rollout and not self.platforms.kubernetes:
             raise LocatedError(
-                [("immune.after_rollout", "rollouts are supported only on kubernetes", "add `platforms.kubernetes`")]
+                [("immune.after_rollout", "rollouts are supported only on Kubernetes", "add `platforms.kubernetes`")]
             )
         return self
 
@@ -465,9 +470,7 @@ class Settings(Section):
         needed, duration = self.leader.shortest(request), self.leader.duration
         mistakes = []
         if duration and duration.total_seconds() < needed:
-            why = (
-                f"the leader lease is too short for the {request:g}s platform request timeout and the renewal interval"
-            )
+            why = f"the leader lease could expire during a platform request, which may take up to {request:g}s"
             mistakes.append(("leader.duration", why, f"use {math.ceil(needed)}s or more, or remove the key"))
         if needed > LONGEST_LEASE.total_seconds():
             why = f"a request timeout of {request:g}s would require a leader lease longer than the 1m maximum"

@@ -288,7 +288,7 @@ class BudgetCounter(Value):
         # Count targets rather than faults: a member is unavailable only once, however many faults it has.
         others = {attempt.target for attempt in faults} - {self.scene.fault.target.id}
         most = size * percent // 100
-        share = f"a limit of {percent}% of {self._members(size, where)} allows {_faults(most)} at a time"
+        share = f"the limit is {_faults(most)} at a time ({percent}% of {self._members(size, where)})"
         text = f"{share}, and {_others(len(others))} active" if most else share
         count = self._result(name, text, room=len(others) < most)
         return count if most else count._replace(fix=self._share_fix(name, percent, size))
@@ -315,7 +315,7 @@ class BudgetCounter(Value):
         affected = health.wanted if scene.most_unavailable is None else scene.most_unavailable
         others, most = {attempt.target for attempt in faults} - {target.id}, health.wanted * percent // 100
         members = self._members(health.wanted, where)
-        text = f"a limit of {percent}% of {members} allows {most} to be stopped at a time; this fault stops {affected}"
+        text = f"at most {most} may be stopped at a time ({percent}% of {members}); this fault stops {affected}"
         count = self._result(name, f"{text}, and {_others(len(others))} active", room=len(others) + affected <= most)
         fewer = Fix("other", f"configure the fault to stop at most {self._members(most, where)} at a time")
         fix = fewer if most else self._share_fix(name, percent, health.wanted)
@@ -346,7 +346,7 @@ class BudgetCounter(Value):
         target, needed = self.scene.fault.target, -(-100 // percent)
         if name == "max_percent" and _has_group(target):
             return more_members(target.group, plural(self._kind), size, needed)
-        return Fix("other", f"{name} allows no faults unless there are at least {needed} {plural(self._kind)}")
+        return Fix("other", f"{name} requires at least {needed} {plural(self._kind)} to allow one fault")
 
     def _count_stopped_members(self, percent: int) -> Iterator[Count]:
         """Check ``max_percent`` for each indirectly affected group, such as a workload with pods on a drained node."""

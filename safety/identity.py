@@ -65,7 +65,9 @@ class IdentityGuard(Value):
             reason = f"the API server is {identity.endpoint}, but {key} is {server}"
             return self._denied(reason, Fix("setting", f"connect to {server}, or correct {key}", key))
         if scene.dry_run:  # a dry run changes nothing, so any ID or region is acceptable
-            return Verdict(self.name, allowed=True, reason=f"connected to {identity.id} (a dry run accepts any ID)")
+            return Verdict(
+                self.name, allowed=True, reason=f"connected to {identity.id} (the ID is not verified in a dry run)"
+            )
         return self._check_region(scene.fault.target) or self._check_id(identity, platform)
 
     def _check_region(self, target: Target) -> Verdict | None:
@@ -74,7 +76,7 @@ class IdentityGuard(Value):
         if regions is None or region in regions:
             return None
         key = f"platforms.{target.platform}.regions"
-        reason = f"{target} is in {region or 'no region'}, but {key} is {', '.join(sorted(regions)) or 'empty'}"
+        reason = f"{target} is in {region or 'an unknown region'}, but {key} is {', '.join(sorted(regions)) or 'empty'}"
         fix = Fix("setting", f"add the region to {key}", key, region)
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 

@@ -162,9 +162,9 @@ class MyselfGuard(Value):
         if self.namespace and self.namespace == (target.name if target.kind == "namespace" else target.scope):
             return f"{self.namespace} is the agent's own namespace"
         if self.instance and target.kind == "instance" and target.id.endswith(f"/{self.instance}"):
-            return f"{self.instance} is the instance that the agent runs on"
+            return f"the agent runs on instance {self.instance}"
         if self.node and self.node in _node_names(target):
-            return f"{self.node} is the node that the agent runs on"
+            return f"the agent runs on node {self.node}"
         return self._own_task(target) if target.kind == "task" else self._own_database(target)
 
     def _own_database(self, target: Target) -> str:
@@ -174,7 +174,7 @@ class MyselfGuard(Value):
     def _own_task(self, task: Target) -> str:
         if any(level.kind == "Service" and (level.labels or {}).get(APP) == OURS for level in task.levels):
             return f"{task} is part of Simian Army: its service has the tag {APP}={OURS}"
-        return f"{task} is the task that the agent runs in" if self._is_own_task(task) else ""
+        return f"{task} is the agent's own task" if self._is_own_task(task) else ""
 
 
 def _node_names(target: Target) -> tuple[str, ...]:

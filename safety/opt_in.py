@@ -381,7 +381,7 @@ def _consent_by_name(platform: str, name: str, patterns: tuple[str, ...], *, own
     fix = Fix("setting", f"add {name} to {key}", key, name)
     excluding = next((pattern for pattern in patterns if pattern[:1] == "!" and fnmatchcase(name, pattern[1:])), "")
     if excluding:
-        return Verdict(GUARD, allowed=False, reason=f"{name} is excluded by {excluding} in {key}", fix=fix)
+        return Verdict(GUARD, allowed=False, reason=f"{name} is excluded by the pattern {excluding} in {key}", fix=fix)
     matching = next((pattern for pattern in patterns if pattern[:1] != "!" and fnmatchcase(name, pattern)), "")
     if matching and own and name not in patterns:
         reason = f"the pattern {matching} in {key} is not enough: this fault requires {name} to be listed by name"

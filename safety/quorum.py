@@ -194,7 +194,7 @@ class QuorumGuard(Value):
                 refusals.append(Refusal(spared, SPARED))
         for group, members in sorted(going.items()):
             refusals += self._check_group(scene, group, frozenset(members))
-        return self._verdict(f"no workload would be left with too few ready replicas ({len(going)} affected)", refusals)
+        return self._verdict(f"every workload would still have enough ready replicas ({len(going)} affected)", refusals)
 
     def _check_group(self, scene: Scene, group: str, members: frozenset[str]) -> list[Refusal]:
         health = (scene.group_health or {}).get(group)
@@ -226,7 +226,7 @@ class QuorumGuard(Value):
         """
         return [
             Refusal(
-                f"{fault.kind} on {fault.name or fault.target} is still being injected, so its impact is not known yet",
+                f"{fault.kind} on {fault.name or fault.target} is still being injected, so more replicas may go down",
                 WAIT,
                 Code.FAULT_BEGINNING,
             )

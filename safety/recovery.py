@@ -44,7 +44,9 @@ class RecoveryGuard(Value):
         groups = {target.group or target.id for target in harmed}
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
-            reason = f"not applicable: all failures that await analysis ({len(bad_runs)}) are in other workloads"
+            reason = (
+                f"not applicable: the failed runs awaiting analysis ({len(bad_runs)}) affected only other workloads"
+            )
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
         next_step = "To allow faults again, check that the workload is healthy and record the cause"
@@ -61,5 +63,5 @@ def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
     since = f"{stopped.since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)
-    run = f"run {attempt.run} ({fault}) failed, and the cause has not been recorded"
+    run = f"run {attempt.run} ({fault}) failed"
     return f"faults in {groups} have been blocked since {since}, because {run}: {stopped.outcome}"

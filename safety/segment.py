@@ -149,5 +149,6 @@ def _check_zones(target: Target, patterns: tuple[str, ...]) -> Verdict:
         return Verdict(ZONE, allowed=False, reason=f"{state}, so the target is not in {segment}", fix=FIX)
     outside = [zone for zone in zones if not matches_patterns(zone, patterns)]
     if outside:
-        return Verdict(ZONE, allowed=False, reason=f"zone {', '.join(outside)} is not in {segment}", fix=FIX)
+        subject = f"zone {outside[0]} is" if len(outside) == 1 else f"zones {', '.join(outside)} are"
+        return Verdict(ZONE, allowed=False, reason=f"{subject} not in {segment}", fix=FIX)
     return Verdict(ZONE, allowed=True, reason=f"zone {', '.join(zones)} is in {segment}")

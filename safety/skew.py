@@ -32,7 +32,7 @@ class SkewGuard(Value):
         """Compare the clocks, reporting both times and their difference. Deny if the server's time is unknown."""
         identity, platform = scene.identity, scene.fault.target.platform
         if identity is None or identity.clock is None:
-            why = f"{identity.endpoint} sent no Date header" if identity else f"the time on {platform} is unknown"
+            why = f"{identity.endpoint} sent no Date header" if identity else f"the {platform} server's time is unknown"
             return self._denied(platform, f"cannot check the clock skew: {why}", ANSWER)
         reading = identity.clock
         if reading.age > LONGEST_AGE:

@@ -49,7 +49,7 @@ class StuckGuard(Value):
         same_group = [attempt for attempt in in_group(scene, stuck) if attempt not in same_kind]
         related = [*same_kind, *same_group]
         if not related:
-            reason = f"not applicable: the stuck faults are of other kinds and on other workloads: {_describe(stuck)}"
+            reason = f"not applicable: the stuck faults involve other fault kinds and workloads: {_describe(stuck)}"
             return Verdict(self.name, allowed=True, reason=reason)
         return self._denied(_describe(related), related[0], final=False)
 

@@ -111,11 +111,11 @@ class Pacing(Value):
         days = "working days" if pace.working else "days"
         firing_days = self._count_firing_days(monkey, working=pace.working)
         if not firing_days.fires:
-            return f"the monkey's schedule never runs{' on working days' if pace.working else ''}"
+            return f"with this schedule, the monkey never runs{' on working days' if pace.working else ''}"
         shortest_mean = firing_days.mean_gap(1.0, pace.least)
         if shortest_mean > pace.mean * (1 + TOLERANCE):
             return (
-                f"given the monkey's schedule and the minimum gap (`min`), a group can receive a fault "
+                f"`mean` is too short: with this schedule and `min`, each workload can get a fault "
                 f"at most once every {shortest_mean:.3g} {days}"
             )
         return ""

@@ -52,7 +52,7 @@ class AwsAdmin:
         return str(self.api("ec2", region, account).run_instances(**params)["Instances"][0]["InstanceId"])
 
     def group(self, name: str, size: int, *, region: str = REGION, **tags: str) -> None:
-        """Create an Auto Scaling Group of this size; its members inherit the tags."""
+        """Create an Auto Scaling group of this size; its members inherit the tags."""
         ec2 = self.api("ec2", region)
         ec2.create_launch_template(LaunchTemplateName=name, LaunchTemplateData={"ImageId": IMAGE})
         self.api("autoscaling", region).create_auto_scaling_group(

@@ -196,7 +196,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         group(
             "asg-balancer-zones",
             "error",
-            "The load balancer sends no requests to some of the group's zones.",
+            "Some of the group's zones receive no traffic from the load balancer.",
             check_balancer_zones,
             facts=("AvailabilityZones", "TargetGroupARNs", "balancerZones"),
         ),
@@ -217,7 +217,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         instance(
             "instance-age",
             "info",
-            "The instance is old, so there is no recent evidence that a replacement would start.",
+            "The instance is old, so launching a replacement has not been tested recently.",
             expected.check_age,
             facts=("ageDays",),
         ),

@@ -17,13 +17,13 @@ def check_tasks(target: Target) -> Problem | None:
     most = target.facts.get("maximumPercent")
     if isinstance(most, int) and most < 200:  # this may be deliberate, to prevent two tasks from running at once
         return Problem(
-            f"{found}; run at least 2 tasks if the application supports that "
+            f"{found}; run at least 2 tasks if the application can run multiple copies "
             "(maximumPercent is below 200, so the service may be limited to one task on purpose)"
         )
     cluster, _, name = target.name.partition("/")
     update = "ecs update-service --cluster {} --service {} --desired-count 2 --region {}"
     return Problem(
-        f"{found}; run at least 2 tasks if the application supports that",
+        f"{found}; run at least 2 tasks if the application can run multiple copies",
         aws(update, cluster, name, target.scope.partition("/")[2]),
     )
 

@@ -64,7 +64,7 @@ def _compare(kind: str, faults: Sequence[PastFault]) -> Problem | None:
     if len(before) < BEFORE or min(latest) < max(SLOWER * median(before), median(before) + SECONDS):
         return None
     return Problem(
-        f"the median recovery time from {kind} rose from {median(before):.0f} s to {median(latest):.0f} s "
+        f"the median recovery time after {kind} rose from {median(before):.0f} s to {median(latest):.0f} s "
         f"(the last {LATEST} faults compared with the previous {len(before)}); review recent changes to the workload",
         simian("report {}", faults[0].run),
     )

@@ -153,7 +153,7 @@ RULES = (
     Rule(
         "resource-requests",
         "warning",
-        "Nodes reserve no capacity for containers that request no CPU or memory.",
+        "Without CPU and memory requests, nodes do not reserve capacity for a container.",
         check_requests,
         facts=(CONTAINERS, POD_RESOURCES, *ROLLOUT),
         kinds=ALL_WORKLOADS,

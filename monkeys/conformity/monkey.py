@@ -52,7 +52,7 @@ class ConformityMonkey:
     If labels cannot be read, the rules still apply, because reporting a finding is harmless.
 
     Args:
-        rules: the rules to check in addition to `validations`; all by default.
+        rules: the built-in and plug-in rules to check; all by default. `validations` are always checked.
         validations: custom rules: `name`, `expression` (CEL over `object`), `message`, `severity`, `kinds`.
         exemptions: exemptions from rules for some targets: `rule`, `targets`, `reason`, `until`.
         max_age: days after which an AWS instance is reported as old; 0 disables the check.

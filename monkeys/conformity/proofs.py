@@ -42,7 +42,7 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
     passed = list(takewhile(lambda each: each.outcome == "clean", tried))  # since the last failure
     loss = f"the loss of a {rule.survives}"
     if proof := next((each for each in passed if each.requests), None):
-        where = f" from the probe {', '.join(proof.probes)}" if proof.probes else ""
+        where = f" from probe{'s' * (len(proof.probes) > 1)} {', '.join(proof.probes)}" if proof.probes else ""
         detail = (
             f"the workload survived {loss} ({describe_fault(proof)}), verified with {proof.requests} requests{where}"
         )

@@ -1,4 +1,4 @@
-"""Record the analysis of a failed run, so that the affected workloads can receive faults and be released again."""
+"""Record the analysis of a failed run, to unblock faults and releases for the affected workloads."""
 
 from __future__ import annotations
 

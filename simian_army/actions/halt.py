@@ -75,7 +75,7 @@ def _doubt(context: Context) -> str:
             "and retry."
         )
     if leader.config is None:
-        return f"the leader, {leader.name}, may use a different ledger. If so, run this command on the leader's host."
+        return f"the leader {leader.name} may be using a different ledger. If so, run this command on its host."
     return ""
 
 

@@ -76,7 +76,7 @@ def revert_faults(context: Context, run: str, reason: str, *, by_agent: bool) ->
 def nothing_held(run: str) -> NothingHeld:
     """Return the error for a run that has nothing to revert."""
     return NothingHeld(
-        f"run {run} has no active fault; `{simian('status')}` lists active faults, `{simian('audit')}` lists all runs"
+        f"run {run} has no active fault; `{simian('status')}` lists active faults and `{simian('audit')}` lists runs"
     )
 
 
@@ -107,7 +107,7 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
 
 def also_reverted(event: AuditEvent) -> str:
     """Return a message saying that a fault from another run was reverted too, because no process was managing it."""
-    return f"also reverted: {target_name(event)} (run {event.run}), because that fault was orphaned"
+    return f"also reverted: {target_name(event)} (run {event.run}), because no running process was managing that fault"
 
 
 def _ask_agent(context: Context, run: str, reason: str) -> Reverted:

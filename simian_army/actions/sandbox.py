@@ -28,7 +28,7 @@ The context exists only in the sandbox's kubeconfig, so commands that use it can
 """
 
 CONFIG = Template("""\
-# The configuration of this sandbox. The agent reloads it within seconds of a change.
+# The sandbox configuration. The agent reloads it within seconds of a change.
 fleet: sandbox
 dry_run: false
 ledger: sqlite:///simian.db

@@ -54,7 +54,7 @@ The allowed delay is also capped at half of the monkey's notice period (``announ
 """
 
 COUNTED = timedelta(hours=1)
-"""To predict a run's targets, simulate the runs that are scheduled up to this long before it.
+"""How much of the schedule leading up to a run is simulated to predict that run's targets.
 
 Earlier runs affect the choice of targets, but simulating all of them would be slow for monkeys that run frequently.
 """
@@ -122,7 +122,7 @@ class Announcer(Struct):
             return True
         if at - now < length - min(MAX_DELAY, length / 2):
             reason = self._problems.pop(
-                (name, at), f"no agent was active to send the notification {span(length)} before the run"
+                (name, at), f"no agent was available to send the notification {span(length)} before the run"
             )
             self._drop(run, f"the targets' owners could not be notified in time: {reason}")
             return True
@@ -160,7 +160,7 @@ class Announcer(Struct):
         for forecast in Simulation.of(context, announcing, now).fires(coming):
             if (forecast.entry, forecast.at) == (name, at):
                 return forecast
-        raise PlatformError("cannot predict this run's targets: too many other runs are scheduled before it")
+        raise PlatformError("cannot predict this run's targets: there are too many earlier runs to simulate")
 
     def _tell(self, run: Run, faults: Iterable[Fault]) -> Sequence[str]:
         """Send one notification to each owner affected by these faults. Return any delivery errors."""

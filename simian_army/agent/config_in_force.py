@@ -109,7 +109,7 @@ class ConfigInForce(Value):
             return f"the agent has been using this file {since}"
         if self.different:
             return f"the agent has been using {self.file} {since}; your file differs in {join_first(self.different, 4)}"
-        return f"the agent has been using {self.file} {since}; your file has the same fault settings"
+        return f"the agent has been using {self.file} {since}; your file has equivalent settings"
 
 
 class Leader(Value):

@@ -1,7 +1,7 @@
 """Build the `probes` guard and the monkeys' judges.
 
-A judge measures a fault's impact by comparing the metrics of the affected targets with those of a control group: the
-unaffected targets in the same group (workload).
+A judge measures a fault's impact by comparing the metrics of the affected targets with those of a control group. By
+default, the control group consists of the unaffected targets in the same workload.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def with_judges(guard: ProbesGuard, comparisons: Mapping[str, ComparisonSettings
 
     def check(comparison: ComparisonSettings, fault: Fault, group: Sequence[Target]) -> str:
         if not kinds[fault.kind].reversible:
-            return f"{JUDGE}: {fault.kind} has no duration, so metrics cannot be compared during it: remove `judge`"
+            return f"{JUDGE}: {fault.kind} is momentary, so there is no time to compare metrics: remove `judge`"
         return comparison.check(fault, group)
 
     return replace(guard, judges={name: partial(check, comparison) for name, comparison in comparisons.items()})

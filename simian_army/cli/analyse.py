@@ -79,7 +79,7 @@ def _record_analysis(context: Context, run: Run, whys: Sequence[Mapping[str, str
         other = still_stopped.get(group)
         output.say(f"  {group} {f'is still blocked by run {other}' if other else 'is eligible for faults again'}")
     if not groups:
-        output.say("  this run was not blocking faults on any workload")
+        output.say("  no workload was blocked because of this run")
     _print_remedies(context, run)
 
 

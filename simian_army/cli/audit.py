@@ -266,7 +266,7 @@ def _text(event: AuditEvent) -> str:
     if event.phase is Phase.FIRED:
         run = RunData.of(event)
         wanted = "" if run.reports_only else f", {run.wanted} to select"
-        return f"run started: {run.found} targets found, {run.eligible} eligible{wanted}"
+        return f"run started: {output.count(run.found, 'target')} found, {run.eligible} eligible{wanted}"
     if event.phase is Phase.DENIED and SummaryData.of(event).is_summary:
         return _run_text(event)
     by_phase: Mapping[Phase, Callable[[AuditEvent], str]] = {

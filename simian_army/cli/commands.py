@@ -27,7 +27,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
     "Inspect (read-only)": {
         "plan": "Show upcoming runs and the faults that each would inject.",
         "why": "Explain why faults are allowed or denied on a target.",
-        "status": "Show the agent, halts and active faults.",
+        "status": "Show the agent's status, active faults and any halts.",
         "ready": "Check whether a workload can be released now.",
         "audit": "Show the events in the ledger (the audit log).",
         "coverage": "Show which workloads have been tested and which have not.",

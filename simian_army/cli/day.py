@@ -43,7 +43,7 @@ def day(
             "--step",
             metavar="STEP",
             min=1,
-            help="Apply the command only if it would affect this step. Ignored by stop and watch.",
+            help="Reject the command unless it applies to this step number. Ignored by stop and watch.",
         ),
     ] = None,
     reason: Reason = "",

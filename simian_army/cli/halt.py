@@ -22,7 +22,7 @@ from simian_army.safety.halts.sources import NO_REASON
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
 
-HALTED = "halted: no new faults will start, and running faults are being reverted"
+HALTED = "halted: no new faults will start, and active faults are being reverted"
 
 
 def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json: AsJson = False) -> int:
@@ -30,8 +30,8 @@ def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json:
 
     The halt is recorded in the ledger or, if that is unavailable, in a file that the agent watches. If halt.namespace
     is set, the halt is also written to a ConfigMap, so that it reaches an in-cluster agent that has its own ledger.
-    Exit code 1 means that a fleet could not be halted, or that a fault cannot be reverted from here because it is in
-    another cluster, account or server.
+    Exit code 1 means that a fleet could not be halted, or that a fault cannot be reverted with this configuration
+    because it is in another cluster, account or server.
     """
     paths = as_paths(config)
     if is_several(paths):
@@ -67,7 +67,9 @@ def _halt(file: Path, reason: str, *, as_json: bool) -> FleetResult:
     for message in out_of_reach:
         output.note(message)
     if out_of_reach:
-        return FleetResult(f"halted, but {output.count(len(out_of_reach), 'fault')} cannot be reverted from here", 1)
+        return FleetResult(
+            f"halted, but {output.count(len(out_of_reach), 'fault')} cannot be reverted with this configuration", 1
+        )
     return result
 
 
@@ -89,7 +91,7 @@ def _result(loaded: LoadedConfig, halted: Halted, cluster: ClusterHalt | None) -
         return FleetResult(HALTED)
     if cluster and cluster.error:
         problem = f"cannot annotate ConfigMap {cluster.configmap}: {cluster.error}"
-        return FleetResult(f"NOT HALTED if the agent runs in the cluster: {problem}", 1)
+        return FleetResult(f"if your agent runs in the cluster, it is NOT HALTED: {problem}", 1)
     if halted.event:
         return FleetResult(f"halted, but {halted.doubt}")
     return FleetResult(

@@ -122,7 +122,9 @@ def judge(
     ] = None,
     sigv4: Annotated[
         str,
-        typer.Option("--sigv4", metavar="REGION", help="The AWS region, to sign Amazon Managed Prometheus requests."),
+        typer.Option(
+            "--sigv4", metavar="REGION", help="The AWS region for signing requests to Amazon Managed Prometheus."
+        ),
     ] = "",
     kayenta: Annotated[
         bool, typer.Option("--kayenta", help="Use the rules of Kayenta, Spinnaker's canary judge.")
@@ -313,7 +315,7 @@ def _parse_missing(text: str) -> float:
     except ValueError:
         value = math.nan
     if not math.isfinite(value):
-        raise ValueError(f"{quoted(text)} is not a number: use a value such as 0 for the missing samples")
+        raise ValueError(f"{quoted(text)} is not a number: use a value such as 0")
     return value
 
 

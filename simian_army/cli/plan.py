@@ -48,7 +48,7 @@ LONGEST_REASON = 160
 """The maximum length of a denial reason, in characters. `simian why` prints the full text."""
 LONGEST_SEARCH = 15.0
 """The time limit for planning, in seconds. Without it, a schedule such as `every: 2s` would take minutes to plan."""
-ASSUMPTION = "assuming that targets do not change and always recover"
+ASSUMPTION = "assuming that the targets stay the same and recover from every fault"
 
 
 def plan(
@@ -278,7 +278,7 @@ def _print_frequencies(upcoming: UpcomingRuns) -> None:
     output.say(f"Faults per group{dry_run}, {ASSUMPTION}:", "bold")
     output.table(("group", "planned", "expected per week"), rows)
     if len(groups) > SHOWN:
-        output.say(f"and {len(groups) - SHOWN} more groups; use --json to see them all")
+        output.say(f"and {output.count(len(groups) - SHOWN, 'more group')}; use --json to see them all")
 
 
 def refusals(runs: Sequence[Forecast], *, by_key: bool = False) -> list[dict[str, Any]]:

@@ -46,7 +46,7 @@ def ready(
     workloads: Annotated[
         list[str] | None,
         typer.Argument(
-            help="Workloads (such as shop/web, deployment/web or an Auto Scaling Group) or a namespace.",
+            help="Workloads (such as shop/web, deployment/web or an Auto Scaling group) or a namespace.",
             metavar="WORKLOAD...",
         ),
     ] = None,

@@ -170,7 +170,7 @@ def _answering(app: App) -> Iterator[None]:
 
 
 def _describe(app: App) -> None:
-    live = "faults will be injected" if app.entries else "live, but no monkeys are configured"
+    live = "faults will be injected" if app.entries else "live mode, but no monkeys are configured"
     mode = "dry run, nothing will be changed" if app.engine.context.dry_run else live
     note(f"fleet {app.context.loaded.settings.fleet}, {count(len(app.entries), 'monkey')}: {mode}")
     if runs := next_runs(app.context):

@@ -230,7 +230,7 @@ def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
     if agent.config.dry_run:
         return "dry run: nothing is changed"
     may_inject = has_monkeys or agent.config.by_command or "monkeys" in agent.config.different
-    return "live: faults are real" if may_inject else "live, but no monkeys are configured"
+    return "live: faults are real" if may_inject else "live mode, but no monkeys are configured"
 
 
 def _agent_text(agent: Leader | None, error: str, now: datetime, zone: tzinfo) -> str:

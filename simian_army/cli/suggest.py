@@ -52,6 +52,6 @@ def suggest(
         raise UsageError(f"{file} cannot be written: {error.strerror}") from error
     if suggestion.note:
         output.note(suggestion.note.strip())
-    output.say(f"Wrote {file}. Try the game day as a dry run first, then run it:")
+    output.say(f"Wrote {file}. Preview the game day with --dry-run, then run it:")
     output.command(simian("gameday {} --dry-run", str(file)))
     output.command(simian("gameday {}", str(file)))

@@ -254,7 +254,7 @@ class _Printer(Value):
         for verdict in shown:
             _print_verdict(verdict)
         if others := len(allowing) - len(shown):
-            output.say(f"  allowed  by the other {output.count(others, 'guard')} (--all lists them)", "green")
+            output.say(f"  allowed  by {output.count(others, 'other guard')} (--all lists them)", "green")
 
     def _print_next_runs(self, answer: MonkeyAnswer) -> None:
         """Print whether the monkey's next runs could inject a fault into the target.
@@ -299,7 +299,8 @@ class _Printer(Value):
             self._print_what_helps(answer)
         shown = len({(answer.target.group or answer.target.id) for answer in part.answers if answer.target})
         if part.groups > shown:
-            output.say(f"  and {part.groups - shown} more groups; for details, run `{simian('why GROUP')}`")
+            more = output.count(part.groups - shown, "more group")
+            output.say(f"  and {more}; for details, run `{simian('why GROUP')}`")
         if any(answer.findings for answer in part.answers):
             output.remedy(simian("why TARGET -n {}", scope), "to see a target's findings", 2)
         if runs := next((answer.later for answer in part.answers if answer.later), ()):

@@ -164,7 +164,7 @@ def _until(context: Context, runs: Sequence[OpenRun]) -> str:
         return "with repeated revert failures"
     last = max((run.ends for run in runs if run.ends), default=None)
     if last is None:
-        return f"until {join_first([run.recovering for run in runs], 2)} {'have' if len(runs) > 1 else 'has'} recovered"
+        return f"waiting for {join_first([run.recovering for run in runs], 2)} to recover"
     time = f"{last.astimezone(context.zone):%H:%M:%S %Z}"
     return f"until {time}" if last > context.clock.now() else f"overdue since {time}"
 

@@ -225,7 +225,7 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
             return Prospect(
                 None,
                 error=str(error),
-                unknown_name=f"no fault was found on {name} around that time, but the target lookup failed.",
+                unknown_name=f"no fault was found on {name} around that time, but the name could not be verified.",
             )
 
 

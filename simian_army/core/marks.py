@@ -172,7 +172,7 @@ A mark's signature covers the target's id, so that id is needed to verify a mark
 """
 
 MARKED_OBJECTS = "bearers"
-"""The key in a mark's undo data that lists the objects that the fault annotates in addition to its target.
+"""The key in a mark's undo data for the list of objects that the fault annotates in addition to its target.
 
 Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
 """

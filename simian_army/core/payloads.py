@@ -483,7 +483,7 @@ class EndData(EventData):
     def reports_recovery(self) -> bool:
         """True if the event closes a momentary fault, such as an eviction, and has the ``recovered`` field.
 
-        That field holds the recovery time, or None if the time is unknown.
+        That field holds the recovery time, or None if no recovery was observed.
         """
         return "recovered" in self.data
 

@@ -378,8 +378,8 @@ class Notice(PublicValue):
 
     ``severity`` is ``info``, ``warning`` or ``error``. ``facts`` describes the event in machine-readable form, with the
     keys fleet, phase, run, monkey, target, owners, fault, at (ISO time), actor, dry_run and embedded. For a failed
-    rollout it also has ``rollout``, which holds the same payload that is sent to the rollout hook (configured under
-    ``immune``).
+    rollout it also has ``rollout``, which holds the same payload that is sent to the webhook configured in
+    ``immune.hook``.
     """
 
     title: str

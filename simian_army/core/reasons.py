@@ -74,7 +74,7 @@ class Code(StrEnum):
 class Reason(Value):
     """The reason for a decision or an event, as a machine-readable ``code`` and a human-readable ``text``.
 
-    If part of the text describes what was observed on the platform, ``seen`` holds just that part, so that other
+    If part of the text describes an observed state or error, ``seen`` holds just that part, so that other
     messages can reuse it. For a halt, ``scope`` is the halted namespace, or empty if the whole fleet is halted. An
     instance with empty text is falsy and stands for "no reason".
     """

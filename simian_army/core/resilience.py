@@ -76,7 +76,7 @@ class VerifiedPatch(Value):
 class Weakness(Value, omit_defaults=True):
     """A weakness found by a resilience test, with evidence and advice.
 
-    If the user has accepted the weakness, ``exempt`` holds their reason, and the weakness does not fail the test.
+    If the user has exempted the weakness, ``exempt`` describes the exemption, and the weakness does not fail the test.
     """
 
     id: WeaknessId

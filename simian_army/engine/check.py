@@ -161,7 +161,7 @@ def find_reach(context: CheckContext, entry: ConfiguredMonkey, fault: Fault) -> 
 
 
 def scopes_of(fault: Fault, reach: Sequence[Target]) -> frozenset[str]:
-    """Return the scopes, such as namespaces, that contain the fault's target or its blast radius (``reach``).
+    """Return the scopes, such as namespaces, of the fault's target and of everything else it affects (``reach``).
 
     Faults can be halted in each scope separately.
     """

@@ -445,7 +445,7 @@ def _end_in_words(phase: Phase, data: EndData) -> str:
         return "the fault could not be reverted"
     if phase is Phase.UNKNOWN:
         return "it is unknown whether the fault was injected"
-    return f"the fault ended in phase {phase}"
+    return f"the fault's last recorded event is '{phase}'"
 
 
 def _unhealthy_groups(pending: PendingResult, health: Health, reach: Mapping[str, Health]) -> str:

@@ -202,7 +202,7 @@ class PodWatch(Struct):
     def with_report(self, event: AuditEvent) -> AuditEvent:
         """Return a fault's outcome (JUDGED) event with a report on the affected pods, and stop watching those pods.
 
-        A pod crash can turn the outcome into a failure. Any other type of event is returned unchanged.
+        A pod crash can turn the outcome into a failure. Events other than outcomes are returned unchanged.
         """
         watched, data = self._faults.get((event.run, event.target)), OutcomeData.of(event)
         if event.phase is not Phase.JUDGED:

@@ -43,8 +43,8 @@ def record_intent(
 ) -> tuple[HeldFault | None, Sequence[Verdict]]:
     """Durably record the fault that is about to be injected, and how to undo it.
 
-    The safety limits are rechecked in the same ledger transaction. Return the fault to inject and no denials or, if the
-    fault is now denied, None and the denials.
+    The safety limits are rechecked in the same ledger transaction. Return the fault to inject and an empty sequence.
+    If the fault is now denied, return None and the denials instead.
     """
     fault = checked.fault
     if cluster_of(checked.identity):
@@ -101,9 +101,7 @@ def recheck_limits(
     """
     scene = checked.scene
     if scene is None:
-        return [
-            denial("limits", "the limits cannot be rechecked, because the data from the first safety check is missing")
-        ]
+        return [denial("limits", "cannot recheck the safety limits, because the result of the first check is missing")]
     halts = context.halts.last_read(scene.fault.target.platform, scopes_of(scene.fault, scene.blast_radius or ()))
     identity = scene.identity
     if identity and identity.clock:  # our clock may have been adjusted since the check

@@ -133,7 +133,7 @@ class GameDayLog(Value):
     def start(self, plan: GameDayPlan, first: int = 1, lock: DayStartData | None = None) -> GameDayProgress:
         """Record that a game day is starting at step ``first``.
 
-        ``lock`` identifies the lock that this process holds, which shows other processes that this one is still alive.
+        ``lock`` identifies this process's lock, which other processes check to see whether the leader is still alive.
 
         Raises:
             AlreadyLed: another process has just started the game day.

@@ -62,7 +62,8 @@ def entry_of_held_fault(monkeys: Monkeys, name: str, kind: str) -> ConfiguredMon
     """Rebuild the ad hoc monkey that a game day step or `simian test` used to inject a fault that is still active.
 
     Such a monkey is not in the configuration, so it is rebuilt from the monkey ``name`` and fault ``kind`` in the
-    ledger. Return None if the fault came from a configured monkey, even if a game day step ran that monkey.
+    ledger. Return None if the fault came from a configured monkey, even one that a game day step ran, or if a step's
+    fault kind is no longer available.
     """
     if name == BY_COMMAND:
         return entry_for_test(monkeys.kinds)

@@ -71,7 +71,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         yield (
             step,
             (
-                "This instance is not in an Auto Scaling Group, so it must recover from a restart without "
+                "This instance is not in an Auto Scaling group, so it must recover from a restart without "
                 "manual intervention."
             ),
         )

@@ -57,7 +57,7 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
     differences = [difference(metric, a, u) for a, u in zip(affected, unaffected, strict=False)]
     present = [value for value in differences if value is not None]
     if len(differences) < FEWEST_BEFORE:
-        problem = f"only {len(differences)} samples were taken before the fault, but {FEWEST_BEFORE} are required"
+        problem = f"too few samples before the fault: found {len(differences)}, but need {FEWEST_BEFORE}"
         return Baseline(problem=problem)
     if not present or len(present) < rules.coverage * len(differences):
         problem = f"before the fault: {describe_gaps(affected, unaffected, len(present))}"
@@ -78,9 +78,8 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
         if found and not found.low <= 0 <= found.high:
             most = math.copysign(allowed, found.typical)
             zeros = describe_zeros(metric, affected, unaffected)
-            problem = (
-                f"the groups already differ before the fault: {zeros or describe(metric, found, most, len(present))}"
-            )
+            detail = zeros or describe(metric, found, most, len(present))
+            problem = f"the affected and control groups already differ before the fault: {detail}"
     return Baseline(length, usual, usual_length, problem, typical=typical, worst=worst)
 
 

@@ -78,7 +78,7 @@ def find_episode(differences: Sequence[float], margin: float, threshold: float) 
 def _worst_run(values: Sequence[float]) -> slice:
     """Return the range of consecutive samples that shows the worst regression.
 
-    ``values`` are in multiples of the metric's threshold. The worst range has the largest sum of ``value - REFERENCE``.
+    ``values`` are in multiples of the metric's margin. The worst range has the largest sum of ``value - REFERENCE``.
     """
     worst, largest, start, total = slice(0, 0), 0.0, 0, 0.0
     for end, value in enumerate(values, 1):

@@ -189,7 +189,7 @@ def judge_series(
     """Compare complete series, one per metric, such as those from files or from a past period.
 
     The series in ``affected`` and ``unaffected`` must all have the same length. ``before`` holds the two groups' series
-    from before the fault or release, which must also be equal to each other in length. Gaps do not stop the comparison,
+    from before the fault or release, and these must also share a single length. Gaps do not stop the comparison,
     but a metric that has too many gaps is treated as missing.
     """
     samples = max(map(len, affected), default=0)

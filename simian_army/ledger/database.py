@@ -197,7 +197,7 @@ class Database(ABC):
 _SERVER_GONE = "the connection to the server was lost; the next operation will reconnect"
 _SERVER_HANGS = "the server is not responding: check the server and the network. The next operation will try again"
 _ADVICE = (
-    ("locked", "another process holds the ledger's lock: identify it with `fuser FILE`, then try again"),
+    ("locked", "another process holds the ledger's lock: find its PID with `fuser FILE`, then try again"),
     ("not a database", "the file is not an SQLite database: use another file, or restore this one from a backup"),
     ("malformed", "the file is damaged: restore it and its .head file from a backup"),
     ("readonly", "the file cannot be written: grant this user write permission on the file and its directory"),

@@ -191,7 +191,7 @@ class Metrics:
         )
         yield GaugeMetricFamily(
             "simian_stopped_lines",  # the released name; "lines" means groups
-            "Number of groups (such as Deployments) in which faults are paused until a failed run is analysed",
+            "Number of groups (such as Deployments) that are blocked until a failed run is analysed",
             self.open_counts.stopped_groups(),
         )
         if self.agent_status:

@@ -45,7 +45,7 @@ class WarningWriter(Struct):
     """Writes recovery warnings to the ledger, without duplicates.
 
     A platform may report stale data just after a change, so warnings about a recently changed target are skipped.
-    ``settle`` is the length of that grace period, measured from the target's latest ledger event.
+    ``settle`` is the length of that grace period, measured from the target's latest ledger event other than a finding.
     """
 
     ledger: Ledger

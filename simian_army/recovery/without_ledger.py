@@ -200,7 +200,7 @@ def _old_mark(orphan: OrphanedFault) -> str:
     target, fault, end = orphan.fault.target, orphan.fault.kind, orphan.mark.deadline
     undo = simian("revert {}", orphan.run.id)
     return (
-        f"{target} has the mark (annotation or tag) of a fault ({fault}) that expired on {end:%Y-%m-%d}. The fault was "
+        f"{target} has a fault mark (annotation or tag) for {fault} that expired on {end:%Y-%m-%d}. The fault was "
         "not reverted, because the mark may have been restored from an old copy of the object. If the fault is still "
         f"active, run `{undo}`. Otherwise, {_how_to_remove_mark(target)}"
     )

@@ -384,10 +384,10 @@ def _advice(
     if bad or result.word == "failed":
         yield from (step for group in bad for step in to_look_at(group))
         if result.state == INJECTED:
-            yield Advice("Review the guards, and configure one to deny this fault", simian("why TARGET"))
+            yield Advice("This fault should have been denied. Review the guard settings", simian("why TARGET"))
             return
         is_doubtful = broken and Phase.INTENDED in phases
-        doubt = ". The fault may not be the cause, because the errors continued after it ended" if is_doubtful else ""
+        doubt = ". The errors continued after the fault ended, so they may be unrelated to it" if is_doubtful else ""
         yield Advice(f"Find and fix the cause{doubt}")
         yield from [to_record_cause(events[0].run)] if bad and not events[0].dry_run else []
     elif result.word == "not tested":

@@ -83,7 +83,7 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def _why_no_proof(run: RunRecord) -> str:
-    """Explain why a game day step did not get the denial that it expects; empty if a guard did deny its fault.
+    """Explain why a game day step's fault does not count as denied; empty if a guard did deny it.
 
     A fault that was blocked only by a halt (an emergency stop) does not count as denied.
     """

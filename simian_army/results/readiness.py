@@ -154,7 +154,7 @@ def _decide(  # noqa: PLR0913 - as above
 
     opted_in = {FindingData.of(event).group for event in ledger.with_key(f"{OPTED_IN}/")}
     if _means(name, opted_in) or _had_fault(ledger, name, cluster, after=max(0, last - SEARCHED)):
-        reason = f"{name} is ready: it has no active fault and no failed run that is waiting for analysis."
+        reason = f"{name} is ready: it has no active faults and no failed runs awaiting analysis."
         return Readiness(name, "ready", reason, checked=checked, known=True)
     meant = _miswritten(name, (group for wait in all_waits for group in wait.groups))
     why = f"found no opted-in or recently tested workload with this name{_hint(name, opted_in)}"

@@ -29,7 +29,7 @@ REASONS: dict[State, str] = {
     "failed": "{fault} (run {run}) failed at {time}, and no analysis has been recorded: {detail}",
 }
 
-ANALYSE = "Before you can release, even to fix this failure, record its cause and remedy", "analyse {}"
+ANALYSE = "To unblock releases (including a fix), record the failure's cause and remedy", "analyse {}"
 NEXT_STEPS: dict[State, tuple[str, str]] = {
     "held": ("Wait until the fault ends, or revert it now", "revert {}"),
     "stuck": (

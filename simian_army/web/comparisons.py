@@ -1,7 +1,7 @@
 """The routes that rollout tools poll to learn whether the new release is worse than the old one.
 
 The two supported tools read the verdict differently. Argo Rollouts reads the body, which must be JSON, because it
-treats any other 200 response as a success. Flagger ignores the body, so its webhooks give the verdict as a status code.
+treats any other 200 response as a success. Flagger checks only the status code, so its webhooks return 200 or 409.
 """
 
 from __future__ import annotations

@@ -51,7 +51,10 @@ MISTAKES = {
         ("{accounts: ['123456789012']}", ": at least one region is required"),
         ("{regions: [eu-west-1], accounts: [123456789012]}", ".accounts: use 12 digits in quotes"),
         ("{regions: [eu-west-1], accounts: ['1234']}", ".accounts: '1234' is not an AWS account"),
-        ("{regions: [eu-west-1], accounts: ['123456789012', '210987654321']}", ": multiple accounts require a role"),
+        (
+            "{regions: [eu-west-1], accounts: ['123456789012', '210987654321']}",
+            ": with multiple accounts, each needs its own role",
+        ),
         ("{regions: [eu-west-1], accounts: ['123456789012'], role: simian}", ": 'simian' is not a role ARN: use arn:aws:iam:"),
     ],
     "platforms.aws.scheduler_role": [("arn:aws:iam::210987654321:role/x", ": this role is in account 210987654321, but `accounts` lists")],
@@ -175,7 +178,7 @@ MISTAKES = {
         ("{after: rollout, jitter: 5m}", ": to wait after a rollout, set `rest: 5m`"),
         ("{every: 2h, rest: 5m}", ": `rest` (the delay after a rollout) requires `after: rollout`"),
     ],
-    "monkeys[2].schedule": [("{after: rollout}", ".after: rollouts are supported only on kubernetes, not aws")],
+    "monkeys[2].schedule": [("{after: rollout}", ".after: rollouts are supported only on Kubernetes, not aws")],
     "monkeys[0].select": [
         ("{labels: 'a in (b'}", ".labels: unable to parse"),
         ("{names: [shop/web]}", ".names[0]: 'shop/web' matches nothing; use only the name"),
@@ -245,7 +248,7 @@ MISTAKES = {
         ("{zones: [a], salt: x}", ": `salt` requires `percent`"),
         ("{version: two}", ".version: must match the regular expression ^([^="),
     ],
-    "monkeys[2].segment": [("{namespaces: [a]}", ".namespaces: aws targets cannot be segmented by namespaces")],
+    "monkeys[2].segment": [("{namespaces: [a]}", ".namespaces: `segment.namespaces` is not supported on aws")],
     "monkeys[0].approval": [
         ("", ": is empty: set a value or remove the key (`approval: {}` uses the defaults)"),
         ("{expires: 59s}", ".expires: must be at least 1 min "),

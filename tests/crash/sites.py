@@ -92,7 +92,7 @@ def _kubernetes(folder: Path) -> Site:
 
 
 def _aws() -> Site:
-    """An instance of its own, an Auto Scaling Group with three, and a target for each other fault."""
+    """An instance of its own, an Auto Scaling group with three, and a target for each other fault."""
     world = CloudWorld()
     world.samples("database").make("orders", {"simian-army/chaos.db-failover": "enabled"})
     world._make_instance("single")

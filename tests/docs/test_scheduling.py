@@ -82,8 +82,8 @@ def test_a_tenant_chooses_as_told(tmp_path: Path) -> None:
 def test_the_limits_are_those_of_the_code() -> None:
     limits = [REFRESH["url"], STALE["url"], REFRESH["file"], STALE["file"]]
     assert [limit.seconds for limit in limits] == [600, 3600, 2, 60]
-    assert "(a URL every 10m, a file every 2s)" in TEXT
-    assert "(a URL 1h, a file 1m)" in TEXT
+    assert "(default: 10m for URLs, 2s for files)" in TEXT
+    assert "(default: 1h for URLs, 1m for files)" in TEXT
     assert f"limited to {feed.ANSWER_TIMEOUT:g} s and {feed.LIMIT >> 20} MiB" in TEXT
     assert f"{FIRES:,} runs" in PAGE
-    assert f"{READS:,}th selected target" in PAGE
+    assert f"{READS:,} targets" in PAGE

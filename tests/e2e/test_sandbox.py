@@ -132,7 +132,10 @@ def test_every_command_of_kubectl_that_it_names_is_tried_and_in_the_docs() -> No
     assert named == {command.split()[0] for command, _ in ANSWERS}
     assert set(NOT_WORKING) == {command.split()[0] for command, _ in REFUSALS}
     table = (
-        (HOME / "docs/getting-started/sandbox.md").read_text().partition("| command | here |")[2].partition("\n\n")[0]
+        (HOME / "docs/getting-started/sandbox.md")
+        .read_text()
+        .partition("| command | in the sandbox |")[2]
+        .partition("\n\n")[0]
     )
     cells = " ".join(re.findall(r"^\| (.*?) \|", table, re.MULTILINE))
     assert set(re.findall("`(.*?)`", cells)) == {*named, *NOT_WORKING}

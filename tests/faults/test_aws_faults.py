@@ -30,7 +30,7 @@ SUSPEND = Fault("asg-suspend", GROUP, undo={"processes": ["Launch", "Terminate"]
 
 @dataclass
 class FakeAws:
-    """An AWS with one instance or Auto Scaling Group. ``calls`` are the writes so far, ``errors`` what they raise.
+    """An AWS with one instance or Auto Scaling group. ``calls`` are the writes so far, ``errors`` what they raise.
 
     ``keys`` encrypt the volumes.
     """

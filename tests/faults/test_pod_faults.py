@@ -62,7 +62,7 @@ def test_a_pod_that_has_changed_is_not_evicted_and_uses_up_no_budget() -> None:
         pod = world.target("pod")
         world.port().patch(pod, [{"op": "add", "path": "/metadata/annotations", "value": {"seen": "yes"}}])
         writes = world.writes()
-        with pytest.raises(Conflict, match="has changed since it was checked"):
+        with pytest.raises(Conflict, match="has changed since the safety checks ran"):
             world.port().evict(pod)
         assert world.writes() == writes, "the server counts an eviction before it compares the version"
     finally:

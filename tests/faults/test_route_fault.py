@@ -38,8 +38,7 @@ def test_faults_are_removed_wherever_somebody_moved_them_to() -> None:
     ]
     assert reverted.holds
     assert (
-        "removed from /spec/http/0/fault; faults set by another user or controller were left in place (1)"
-        in reverted.detail
+        "removed from /spec/http/0/fault; did not remove 1 fault set by another user or controller" in reverted.detail
     )
 
 

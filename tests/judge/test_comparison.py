@@ -166,7 +166,7 @@ def test_google_refuses_a_parameter_that_it_does_not_know() -> None:
 def test_groups_that_differ_already_get_no_fault() -> None:
     ended = judge_fault(slower(1.0, before=1.5))
     assert (ended.seconds, ended.answer.sample.fine) == (0, None)
-    assert "latency: the groups already differ before the fault" in ended.answer.detail
+    assert "latency: the affected and control groups already differ before the fault" in ended.answer.detail
 
 
 @pytest.mark.parametrize(

@@ -59,7 +59,9 @@ def test_a_little_harm_that_is_allowed_passes() -> None:
 def test_groups_that_differ_already_are_refused() -> None:
     (problem,) = Judge([LATENCY]).check_before([latencies(1, 1.2)], [latencies(2)])
 
-    assert problem.startswith("latency: the groups already differ before the fault: 19 % higher in the affected group")
+    assert problem.startswith(
+        "latency: the affected and control groups already differ before the fault: 19 % higher in the affected group"
+    )
 
 
 def test_a_guard_that_changes_slowly_needs_more_time() -> None:

@@ -58,7 +58,7 @@ monkeys:
 def test_groups_that_differ_already_get_no_fault(tmp_path: Path, proxies: ToxiServer) -> None:
     done = slow_down_one(tmp_path, proxies, lambda query, _time: 0.3 if "db-1" in query else 0.1)
     assert done.returncode == DENIED
-    assert "latency: the groups already differ before the fault" in done.stdout
+    assert "latency: the affected and control groups already differ before the fault" in done.stdout
 
 
 @pytest.mark.parametrize("command", ["check", "why db-1", "plan", "once slow --dry-run"])
@@ -66,7 +66,7 @@ def test_whoever_asks_before_a_fault_learns_that_the_groups_differ(
     tmp_path: Path, proxies: ToxiServer, command: str
 ) -> None:
     done = slow_down_one(tmp_path, proxies, lambda query, _time: 0.3 if "db-1" in query else 0.1, command)
-    assert "latency: the groups already differ before the fault" in done.stdout, done
+    assert "latency: the affected and control groups already differ before the fault" in done.stdout, done
 
 
 def test_harm_ends_the_fault_and_is_explained(tmp_path: Path, proxies: ToxiServer) -> None:

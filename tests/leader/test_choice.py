@@ -84,7 +84,7 @@ def test_just_before_a_renewal_there_is_still_time_for_an_act(tmp_path: Path) ->
 @pytest.mark.parametrize(
     ("kubernetes", "more", "expected"),
     [
-        (KUBERNETES, "leader: {duration: 9s}\n", "leader.duration: .* 5s .* use 10s or more"),
+        (KUBERNETES, "leader: {duration: 9s}\n", "leader.duration: .* 5s; use 10s or more"),
         (KUBERNETES, "leader: {duration: 20s, renew: 10s}\n", "leader.duration: .* use 30s or more"),
         (KUBERNETES, "leader: {duration: 2m}\n", "leader.duration: .*1 min"),
         (KUBERNETES, "leader: {renew: 0s}\n", "leader.renew: "),

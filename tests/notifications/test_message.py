@@ -46,7 +46,7 @@ OF_A_TEAM = {"scope": "shop", "author": "kubectl-annotate"}
         (fleet_event(Phase.HALTED, **OF_A_TEAM), "shop was halted by kubectl-annotate", []),
         (
             fault_event(Phase.JUDGED, **BAD),
-            "JUDGED: failed: node-cordon on node worker-1; faults are paused in shop/Deployment/web",
+            "JUDGED: failed: node-cordon on node worker-1; new faults on shop/Deployment/web are blocked",
             ["1 of 4 ready", "`simian analyse abc123`"],
         ),
         (

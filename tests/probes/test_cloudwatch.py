@@ -79,7 +79,7 @@ def test_a_prefix_finds_alarms_in_every_region_that_is_meant(world: World, aws: 
     put_alarms(world, "ALARM", "shop-latency", region=US)
     assert f"shop-latency in {HOME}/{US} is ALARM" in check(aws, "shop-*").words
     assert check(aws, "shop-*", scopes=(f"*/{EU}",)).fine
-    with pytest.raises(PlatformError, match="matches no configured account and region"):
+    with pytest.raises(PlatformError, match="no configured account/region matches"):
         AlarmReader(aws.finder.lists).alarms(["shop"], ["*/eu-north-1"])
 
 

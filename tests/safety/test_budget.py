@@ -40,7 +40,7 @@ def test_the_reason_for_allowing_has_every_limit() -> None:
     assert allowed(check(limits)) == (
         "0 of 3 allowed faults are active (concurrent); 0 of 20 allowed faults started in the last 24 h (per_day); "
         "0 of 1 allowed faults are active in shop/Deployment/web (per_group); "
-        "a limit of 34% of 10 pods in shop/Deployment/web allows 3 faults at a time, and 0 other faults are active (max_percent); "
+        "the limit is 3 faults at a time (34% of 10 pods in shop/Deployment/web), and 0 other faults are active (max_percent); "
         "there was no earlier fault in shop/Deployment/web, and the cooldown is 1 h (cooldown)"
     )
     assert allowed(check(Limits())) == "not applicable: no limit is set"
@@ -68,8 +68,8 @@ def test_a_full_limit_of_the_fleet_denies_every_target(limits: Limits, recent: A
         (Limits(per_namespace=1), open_fault(), "1 of 1 allowed faults are active in namespace shop (per_namespace)"),
         (Limits(per_zone=1), open_fault(zone=["a"]), "1 of 1 allowed faults are active in zone a (per_zone)"),
         (Limits(per_zone=1), open_fault(), "1 of 1 allowed faults are active in zone a, 1 of them in an unknown zone (per_zone)"),
-        (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"a limit of 19% of 10 pods in {WEB} allows 1 fault at a time, and 1 other fault is active (max_percent)"),
-        (Limits(max_percent_namespace=25), open_fault(), "a limit of 25% of 7 pods in namespace shop allows 1 fault at a time, and 1 other fault is active (max_percent_namespace)"),
+        (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"the limit is 1 fault at a time (19% of 10 pods in {WEB}), and 1 other fault is active (max_percent)"),
+        (Limits(max_percent_namespace=25), open_fault(), "the limit is 1 fault at a time (25% of 7 pods in namespace shop), and 1 other fault is active (max_percent_namespace)"),
         (Limits(cooldown=HOUR), attempt(ago=HOUR / 2), f"the last fault in {WEB} started 30 min ago, and the cooldown is 1 h, until Wed 2026-03-04 13:30 CET (cooldown)"),
     ],
     ids=["group", "namespace", "zone", "unknown zone", "share of a group", "share of a namespace", "cooldown"],
@@ -138,9 +138,8 @@ def test_of_a_workload_max_percent_counts_the_pods_that_stop() -> None:
         )
 
     five = Health(True, 5, 5, "")
-    assert (
-        f"40% of 5 pods in {WEB} allows 2 to be stopped at a time; this fault stops 2, and 0 other faults"
-        in allowed(restart(2, five))
+    assert f"2 may be stopped at a time (40% of 5 pods in {WEB}); this fault stops 2, and 0 other faults" in allowed(
+        restart(2, five)
     )
     assert "this fault stops 3, and 0 other faults are active" in denied(restart(3, five))
     assert "this fault stops 5, and 0 other faults are active" in denied(restart(None, five))

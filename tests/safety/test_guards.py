@@ -115,8 +115,8 @@ def test_no_part_of_simian_army_is_harmed() -> None:
     for target in (in_our_namespace, namespace("chaos")):
         assert denied(guard(scene(target))) == "chaos is the agent's own namespace"
     for target in (node("n1"), replace(instance(), id="another", facts={"host": "n1"})):
-        assert denied(guard(scene(target))) == "n1 is the node that the agent runs on"
-    assert denied(guard(scene(instance()))) == "i-0a1b is the instance that the agent runs on"
+        assert denied(guard(scene(target))) == "the agent runs on node n1"
+    assert denied(guard(scene(instance()))) == "the agent runs on instance i-0a1b"
     labelled = pod("y", {"app.kubernetes.io/name": "simian-army"})
     assert denied(guard(scene(labelled))).startswith("pod shop/y is part of Simian Army: it has the label")
     assert denied(guard(scene(node("n2"), blast_radius=[pod(), in_our_namespace]))) == (
@@ -336,7 +336,7 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert verdict.fix and verdict.fix.value == "simian revert run-uid-x --force --reason TEXT"
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
-    assert "the stuck faults are of other kinds and on other workloads" in allowed(guard(scene(recent=[stuck(cart)])))
+    assert "the stuck faults involve other fault kinds and workloads" in allowed(guard(scene(recent=[stuck(cart)])))
     assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "there are no unresolved revert failures"
     nodes = (node("n1"), node("n2"))
     assert denied(guard(scene(nodes[0], "node-taint", recent=[stuck("", target="uid-n2")], peers=nodes)))
@@ -363,14 +363,12 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     verdict = guard(scene(recent=[failed_run()]))
     assert denied(verdict) == (
         "faults in shop/Deployment/web have been blocked since 2026-01-23 12:00:00 UTC, because run run-uid-x "
-        "(pod-evict on pod uid-x) failed, and the cause has not been recorded: 1 of 4 pods are ready. "
+        "(pod-evict on pod uid-x) failed: 1 of 4 pods are ready. "
         "To allow faults again, check that the workload is healthy and record the cause"
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "all failures that await analysis (1) are in other workloads" in allowed(
-        guard(scene(recent=[failed_run(cart)]))
-    )
+    assert "analysis (1) affected only other workloads" in allowed(guard(scene(recent=[failed_run(cart)])))
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"
     assert allowed(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(facts=FINISHED),))))
     drain = failed_run("", "uid-n1", also_stopped=(WEB,))

@@ -112,7 +112,7 @@ def test_proxies_opt_in_by_name_in_the_configuration() -> None:
 
     key = "platforms.toxiproxy.opt_in"
     assert allowed(check("shop-*")) == f"shop-cart matches shop-* in {key}"
-    assert denied(check("shop-*", "!shop-cart")) == f"shop-cart is excluded by !shop-cart in {key}"
+    assert denied(check("shop-*", "!shop-cart")) == f"shop-cart is excluded by the pattern !shop-cart in {key}"
     assert denied(check("till-*")) == f"shop-cart matches nothing in {key} (till-*)"
     assert denied(check()) == f"shop-cart matches nothing in {key} (empty)"
 

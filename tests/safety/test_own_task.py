@@ -25,7 +25,7 @@ def guard(clock: FakeClock | None = None, **environment: str) -> MyselfGuard:
 
 
 def expect_own_task_spared(myself: MyselfGuard) -> None:
-    assert denied(myself(scene(task(OWN)))) == f"task 1/r/{OWN} is the task that the agent runs in"
+    assert denied(myself(scene(task(OWN)))) == f"task 1/r/{OWN} is the agent's own task"
     assert allowed(myself(scene(task(OTHER))))
     assert [myself.differs(task(name), NOW) for name in (OWN, OTHER)] == [True, False]
 

@@ -141,7 +141,7 @@ def drain(*names: str, guard: QuorumGuard = GUARD, **more: Any) -> Verdict:
 def test_each_group_must_do_without_all_its_pods_on_a_node() -> None:
     assert (
         allowed(drain("web-1", "web-2", "web-3"))
-        == "no workload would be left with too few ready replicas (1 affected)"
+        == "every workload would still have enough ready replicas (1 affected)"
     )
     assert "are ready, this fault stops 4, and 1 must stay" in denied(drain("web-1", "web-2", "web-3", "web-4"))
     assert f"1 of 1 pods of {CART} are ready, and the group has no other pod" in denied(drain("web-1", "cart-1"))
@@ -173,7 +173,7 @@ def test_groups_in_an_unknown_state_deny() -> None:
         assert denied(drain("web-1", **unknown)) == "the state of the affected workloads is unknown"
     beginning = replace(open_fault("n2", "node-drain", Phase.INTENDED), group="", name="node n2")
     for verdict in (drain("web-1", recent=(beginning,)), evict(health(), beginning)):
-        assert denied(verdict) == "node-drain on node n2 is still being injected, so its impact is not known yet"
+        assert denied(verdict) == "node-drain on node n2 is still being injected, so more replicas may go down"
     assert allowed(evict(health(), replace(beginning, phase=Phase.OBSERVED)))
 
 

@@ -97,7 +97,7 @@ def test_a_run_that_nobody_could_be_told_of_in_time_is_dropped(shop: Shop, chat:
     with announcing(shop, chat) as agent:
         at = agent.announce(before=timedelta(minutes=13))
         assert (
-            "could not be notified in time: no agent was active to send the notification 15 min before the run"
+            "could not be notified in time: no agent was available to send the notification 15 min before the run"
             in agent.run(at)
         )
         agent.wait_until(agent.next_run())

@@ -84,7 +84,7 @@ def test_all_denials_are_listed_and_advice_that_they_share_is_printed_once(
     ):
         act()
         printed = " ".join(capsys.readouterr().out.split())
-        assert "by budget: a limit of 34% of 1 pod in shop/Deployment/api allows 0 faults at a time" in printed
+        assert "by budget: the limit is 0 faults at a time (34% of 1 pod in shop/Deployment/api)" in printed
         assert "by quorum: 1 of 1 pods of shop/Deployment/api are ready" in printed
         assert printed.count("shop/Deployment/api has only one pod") == printed.count(lead) == 1
 

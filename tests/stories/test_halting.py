@@ -158,7 +158,7 @@ def test_halt_says_if_no_agent_reads_its_ledger(shop: Shop, capsys: pytest.Captu
     """Somebody types it on a laptop, but the agent runs in a cluster, with a ledger of its own."""
     with shop.app() as app:
         halt.halt(config=shop.config)  # the leader has never written into this ledger
-        assert "may use a different ledger" in " ".join(capsys.readouterr().out.split())
+        assert "may be using a different ledger" in " ".join(capsys.readouterr().out.split())
         publish_config(app.context.fleet_access, app.context.fleet_access.settings)
         halt.halt(config=shop.config)
         assert halt.HALTED in capsys.readouterr().out

@@ -75,7 +75,7 @@ def test_a_run_is_handed_over_however_the_same_configuration_is_written(
         assert "sent to the running agent" in capsys.readouterr().out
         assert len(events(app, Phase.REQUESTED)) == 1
         status(config=same)
-        assert "your file has the same fault settings" in " ".join(capsys.readouterr().out.split())
+        assert "your file has equivalent settings" in " ".join(capsys.readouterr().out.split())
 
 
 @pytest.mark.parametrize(

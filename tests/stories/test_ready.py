@@ -59,7 +59,7 @@ def test_a_failed_run_holds_back_its_workload_until_it_is_analysed(shop: Shop) -
     follow_advice(shop, ANALYSIS)
     assert (
         ask(shop, "shop/web")["reason"]
-        == "shop/web is ready: it has no active fault and no failed run that is waiting for analysis."
+        == "shop/web is ready: it has no active faults and no failed runs awaiting analysis."
     )
 
 

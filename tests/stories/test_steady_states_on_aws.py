@@ -73,4 +73,6 @@ def test_groups_that_differ_on_cloudwatch_get_no_fault(
     metric = "{name: busy, cloudwatch_metric: Shop/Busy, dimensions: {Pod: $members}}"
     configure(shop, world, "pod-failure", hold="10m", judge=f"{{cloudwatch: eu-west-1, metrics: [{metric}]}}")
     assert once("pods", config=shop.config, target=f"shop/{slow}") == REFUSED
-    assert "busy: the groups already differ before the fault" in " ".join(capsys.readouterr().out.split())
+    assert "busy: the affected and control groups already differ before the fault" in " ".join(
+        capsys.readouterr().out.split()
+    )

@@ -104,7 +104,7 @@ def refuse_to_forget(context: Context) -> None:
         if forgotten.in_force:
             raise ConfigError([context.loaded.mistake("ledger", str(forgotten), forgotten.advice)])
         warn(
-            "the ledger is new, so no earlier faults count towards limits or cooldowns",
+            "the ledger is new, so earlier faults do not count towards limits or cooldowns",
             why=str(forgotten),
             next=forgotten.advice,
         )
@@ -147,7 +147,7 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 
 
 def _is_held(context: Context, intent: AuditEvent) -> bool:
-    """Return whether a fault that an earlier ledger shows as active may still be active.
+    """Return whether a fault with no recorded revert in an earlier ledger may still be active.
 
     An agent may have found the fault since then, through a watchdog record or an annotation or tag on the target, and
     reverted it. That revert would be recorded in the current ledger, so this function looks for it there.

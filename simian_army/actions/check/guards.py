@@ -54,14 +54,14 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
                 yield Evidence(holds=True, detail=f"blackout: {feed.describe(now, guard.zone)} is active now")
             elif ahead:
                 yield Evidence(
-                    holds=True, detail=f"blackout: {feed} is readable and not active now; next event: {ahead}"
+                    holds=True, detail=f"blackout: {feed} is readable and has no event in progress; next event: {ahead}"
                 )
             else:
                 detail = f"blackout: {feed} has no events in the next year; check that this is the right calendar"
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
             if early:
                 detail = (
-                    f"blackout: {feed}: {early}. End times are exclusive, so that minute is not in the blackout; "
+                    f"blackout: {feed}: {early}. End times are exclusive, which may leave a gap in the blackout; "
                     "should the event end a minute later?"
                 )
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})

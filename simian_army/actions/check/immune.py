@@ -102,7 +102,7 @@ def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequ
     for answer in steady_state.measure(own[:1]):
         if answer.sample.fine is False and not answer.tolerated:
             yield _note(
-                f"{key}: a steady-state probe is already failing, so it cannot detect a bad rollout ({answer.detail})"
+                f"{key}: a steady-state probe is already failing and cannot detect a failed rollout ({answer.detail})"
             )
         else:
             yield Evidence(holds=answer.sample.fine is not None, detail=f"{key}: {answer.detail}")

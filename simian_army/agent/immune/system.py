@@ -6,7 +6,7 @@ If the steady state is violated, the immune system limits the damage:
 2. It undoes the rollout, if the owner opted in and no fault could have caused the failure (``response.py``).
 3. It records a failure, which sends a notification and blocks new faults on those workloads until a user runs
    ``simian analyse``.
-4. After a rollback, it reports if the steady state does not recover.
+4. If the steady state does not recover after a rollback, it reports that too.
 
 A dry run only records what it would do. After a fault, events are added to that fault's run in the ledger. Each rollout
 gets a new run.

@@ -35,7 +35,7 @@ class Watch(Struct):
     - ``was_good``: whether the steady state held before the rollout. If None, it is determined from the first samples.
     - ``progress``: the rollout's latest state, which is no longer updated once the rollout completes.
     - ``most_serving``: the highest number of new pods that were ready at the same time.
-    - ``gap_ends``: the deadline for the first new pod to be ready, if the strategy (``Recreate``) causes downtime.
+    - ``gap_ends``: the deadline for the first new pod to be ready, if downtime is expected, as with ``Recreate``.
     """
 
     record: SteadyStateRecord
@@ -112,7 +112,7 @@ class Watch(Struct):
             conclusion = self.record.conclude(unfinished or self.unfinished())
             if conclusion.result == "broken":
                 why = (
-                    "a probe failed, but no pod of the new revision had served traffic"
+                    "a probe failed, but the new revision had not served any traffic yet"
                     if self.is_broken()
                     else f"a probe failed, but fewer than {BAD_IN_A_ROW} times in a row"
                 )

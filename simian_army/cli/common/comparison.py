@@ -41,7 +41,7 @@ def print_comparison(compared: Compared, more: str, *, as_json: bool) -> None:
     rows = worst_first(compared)
     output.table(("affected", "unaffected", "difference", "allowed", "result", "metric"), map(_cells, rows[:LISTED]))
     if len(rows) > LISTED:
-        output.say(f"and {len(rows) - LISTED} more metrics; use --json to see them all")
+        output.say(f"and {output.count(len(rows) - LISTED, 'more metric')}; use --json to see them all")
     if losses:
         _print_losses(losses, {metric.name: metric for metric in compared.metrics})
     output.say(f"{judgement.verdict}: {judgement.reason}", COLORS[judgement.verdict])
@@ -60,7 +60,8 @@ def _print_losses(losses: Losses, metrics: dict[str, Metric]) -> None:
         rows = [_loss_cells(loss, metrics[loss.name], losses.baseline) for loss in losses.metrics[:LISTED_LOSSES]]
         output.table(("difference", "98 % interval", "result", "metric"), rows)
         if len(losses.metrics) > LISTED_LOSSES:
-            output.say(f"and {len(losses.metrics) - LISTED_LOSSES} more metrics; use --json to see them all")
+            more = output.count(len(losses.metrics) - LISTED_LOSSES, "more metric")
+            output.say(f"and {more}; use --json to see them all")
         worst = losses.metrics[0]
         if worst.line:
             output.say(printable(f"{worst.name} after each release: {_line(worst, metrics[worst.name])}"))

@@ -33,8 +33,8 @@ FailOnOption = Annotated[
     FailOn | None,
     typer.Option(
         "--fail-on",
-        help="Exit with code 1 if this test failed earlier and the failure has not been analysed. "
-        "If set to not-tested, also exit with code 1 if nothing was tested.",
+        help="Exit with code 1 if the target (or the monkey, if no target is given) has an unanalysed failure "
+        "or a stuck fault. If set to not-tested, also exit with code 1 if nothing was tested.",
     ),
 ]
 

@@ -121,7 +121,7 @@ class PreparedFault(Value):
         """Return the fault's undo data from the wrapped ``prepare`` method, caching the result.
 
         Skip the call and return None if the target already has an active fault. Do the same if the target is not cached
-        and the forecast has already fetched as many targets as it may.
+        and the forecast has reached its limit on the number of targets to read.
         """
         if not self._may_read(fault):
             return None

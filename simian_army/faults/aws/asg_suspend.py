@@ -47,7 +47,9 @@ class AsgSuspend(Value):
     params: ClassVar[Params] = {
         "processes": Param(list[str], "processes to suspend", default=["Launch", "Terminate"], choices=PROCESSES)
     }
-    undo: ClassVar[Mapping[str, str]] = {"processes": "the processes that this fault suspended and must resume"}
+    undo: ClassVar[Mapping[str, str]] = {
+        "processes": "the scaling processes that the fault suspends and the revert resumes"
+    }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
         ("autoscaling:CreateOrUpdateTags",),

@@ -227,7 +227,7 @@ class InstanceStop(Value):
     def _step_of_many(self, revert: _Revert, obj: Json | None, start: Start) -> Evidence | None:
         """Take the next step of one revert in a batch.
 
-        Any error other than ``Throttled`` is returned as a failed result, so that the other reverts can continue.
+        A ``SimianError`` other than ``Throttled`` is returned as a failed result, so the other reverts can continue.
         """
         try:
             if obj is None:  # it is gone, or cannot be read

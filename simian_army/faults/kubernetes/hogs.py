@@ -55,7 +55,7 @@ class HogFault(KubernetesFault):
     params = {"image": Param(str, "container image; must include sh, dd and sleep", default="busybox:1.37")}
     undo = {
         "struck": "the fault's target, needed to verify the signature in the fault's annotation",
-        "bearers": "the pod that the fault creates and annotates, as kind/namespace/name",
+        "bearers": "the kind/namespace/name of the pod that the fault creates and annotates",
     }
     permissions = allow("get,list,create,delete", "pods")
     revert_permissions = allow("get,delete", "pods")
@@ -105,7 +105,9 @@ class HogFault(KubernetesFault):
     def _node(self, fault: Fault) -> str:
         node = read_pod(self.port, fault)["spec"].get("nodeName")
         if not node or node != fault.target.facts.get("node"):
-            raise Refused(f"{fault.target}: the pod is not scheduled, or its node has changed since it was checked")
+            raise Refused(
+                f"{fault.target}: the pod is not scheduled, or its node has changed since the safety checks ran"
+            )
         return str(node)
 
 

@@ -49,7 +49,7 @@ class JobSuspend(FieldFault):
         job = read_unmarked(self.port, fault)
         if value_at(job, _SUSPEND) is True:
             raise Refused(
-                f"{fault.target} is already suspended, and reverting the fault would resume it unintentionally"
+                f"{fault.target} is already suspended, so the revert would resume a Job that should stay suspended"
             )
         conditions = _conditions(job)
         if not _FINISHED.isdisjoint(conditions):

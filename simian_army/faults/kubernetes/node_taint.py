@@ -143,7 +143,7 @@ class NodeTaint(KubernetesFault):
         key, effect = taint["key"], taint["effect"]
         if (key, effect) in [(present.get("key"), present.get("effect")) for present in _taints(node)]:
             raise Refused(
-                f"{fault.target} already has the taint {key}:{effect}, which the revert would remove unintentionally"
+                f"{fault.target} already has the taint {key}:{effect}, and the revert would wrongly remove it"
             )
         return node
 
@@ -159,7 +159,7 @@ class NodeTaint(KubernetesFault):
         if staying:
             detail = f"{left} of {left + len(staying)} pods evicted, {len(staying)} remaining: {count_groups(staying)}"
             return Evidence(holds=False, detail=detail, under_way=True)
-        return Evidence(holds=True, detail=f"{left} pods evicted, {len(pods) - left} tolerate the taint")
+        return Evidence(holds=True, detail=f"{left} of {len(pods)} pods evicted, {len(pods) - left} with a toleration")
 
 
 _TOLERATIONS = "spec.tolerations"

@@ -72,7 +72,9 @@ class RolloutRestart(MomentaryFault):
             return  # this run has restarted it already
         checked, generation = fault.target.facts.get("generation"), value_at(workload, ("metadata", "generation"))
         if checked != generation:
-            raise Conflict(f"{fault.target} has changed since it was checked (generation {checked} -> {generation})")
+            raise Conflict(
+                f"{fault.target} has changed since the safety checks ran (generation {checked} -> {generation})"
+            )
         unchanged = {
             "op": "test",
             "path": "/metadata/resourceVersion",

@@ -23,7 +23,7 @@ class RunCommand(MomentaryFault):
     port: KubernetesExecPort
     name = "exec"
     target_kind = "pod"
-    afterwards = "any changes that the command made are not reverted"
+    afterwards = "changes made by the command are not reverted"
     params = {
         "argv": Param(list[str], "the command and its arguments; no shell is used", required=True, example=["sync"]),
         "container": CONTAINER,

@@ -79,7 +79,7 @@ class ScaleDown(FieldFault):
         new_replicas = wanted.of(replicas)
         if new_replicas >= replicas:
             raise Refused(
-                f"{fault.target} has {replicas} replicas and the fault would keep {new_replicas}, "
+                f"{fault.target} has a replica count of {replicas}, and the fault would keep {new_replicas}, "
                 "so there is nothing to scale down"
             )
         _expect_kept_claims(fault, workload)

@@ -108,7 +108,9 @@ class ZoneOutage(KubernetesFault):
         nodes = self._nodes_of_zone(mark.undo["zone"])
         target = nodes.get(fault.target.id)
         if target is None or is_cordoned(target):
-            raise Refused(f"{fault.target} was deleted, has left the zone, or has been cordoned since it was checked")
+            raise Refused(
+                f"{fault.target} was deleted, has left the zone, or has been cordoned since the safety checks ran"
+            )
         # the target first: only its response shows whether anything was changed
         self.port.patch(fault.target, cordon_patch(self.port, target, mark))
         others = [nodes[uid] for uid in mark.undo[MARKED_OBJECTS] if uid != fault.target.id and uid in nodes]
@@ -139,7 +141,7 @@ class ZoneOutage(KubernetesFault):
         uids = undo.get(MARKED_OBJECTS, [fault.target.id])
         nodes = self._existing_nodes(uids)
         if not nodes:
-            return Evidence(holds=True, detail=f"all {len(uids)} nodes have been deleted")
+            return Evidence(holds=True, detail="all affected nodes have been deleted")
         results = uncordon_nodes(self.port, [(node, mark, undo) for node in nodes])
         failed = [f"{node}: {result.detail}" for node, result in zip(nodes, results, strict=True) if not result.holds]
         if failed:

@@ -51,7 +51,7 @@ DENIALS: Mapping[str, str] = {
 The guards whose reasons are safe to show to the namespace's users are listed in ``ABOUT_THE_TARGET``.
 """
 
-SEE_REPORT, SEE_WHO = "see the report for details", "see the report for who requested this"
+SEE_REPORT, SEE_WHO = "see the report for details", "the report shows who requested this"
 
 STATES: Mapping[str, str] = {
     "bad": "the workload did not recover in time",
@@ -68,7 +68,7 @@ STATES: Mapping[str, str] = {
     SKIPPED: "the step was skipped",
     HALTED: "the step was interrupted by a halt",
     ONLY_DRY: "the game day's monkeys are in dry-run mode, so nothing was changed",
-    UNANSWERED: "the game day timed out while waiting for the `go-on` command",
+    UNANSWERED: "the game day timed out while waiting for a user to continue it (`go-on`)",
 }
 
 
@@ -79,7 +79,7 @@ def step_message(state: str, run: RunRecord) -> str:
     if is_dry_step(state, run):
         text = f"Dry run: the fault would target {join_first(run.would_be_injected, NAMED)}; nothing was changed"
     elif faults and state == CUT_SHORT and was_stopped_on_purpose(run):
-        text = f"{faults}: stopped by a halt or a revert; {SEE_WHO}"
+        text = f"{faults}: ended early because of a halt or a manual revert; {SEE_WHO}"
     elif faults:
         text = ": ".join(filter(None, (faults, "everything recovered" if state == DONE else state_message(state))))
     elif run.pending and not state:

@@ -136,7 +136,7 @@ def chain_to(release: str, history: History) -> Chain:
         return Chain(good, entries[names.index(good) :], is_good=True)
     unknown = f"no stored comparisons link that release to {names[0]}"
     if history.good:
-        return Chain(names[0], entries, gap=f"{history.good[-1]} was marked as the good baseline, but {unknown}")
+        return Chain(names[0], entries, gap=f"{history.good[-1]} was marked as good, but {unknown}")
     if history.entries and history.entries[0].old not in names:
         return Chain(names[0], entries, gap=f"{history.entries[0].old} is the oldest known release, but {unknown}")
     return Chain(names[0], entries)

@@ -83,7 +83,7 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
         return Names(new, last.new, notes)
     rolled_back = (
         f"{last.new} did not pass, so it is assumed to have been rolled back; "
-        "if it stayed deployed and is now the old release, specify it with --previous"
+        "if that release stayed deployed, specify it with --previous"
     )
     return Names(new, last.old, (*notes, release_text(rolled_back)))
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from simian_army.core.errors import UsageError
-from simian_army.core.text import decode, typed
+from simian_army.core.text import counted, decode, typed
 from simian_army.judge.metrics.cells import is_number
 from simian_army.judge.metrics.exports import reject_known_export
 from simian_army.judge.metrics.prometheus import parse_saved_response
@@ -119,7 +119,10 @@ def _csv_rows(file: Path, text: str, skipped: int, separator: str) -> Iterator[R
             continue
         if len(cells) < len(header) or "".join(cells[len(header) :]).strip():
             fix = f"separate the values with {SEPARATORS.get(separator, separator)}, as in the header"
-            raise UsageError(f"{place} has {len(cells)} values, but the header has {len(header)} columns: {fix}")
+            raise UsageError(
+                f"{place} has {counted(len(cells), 'value')}, "
+                f"but the header has {counted(len(header), 'column')}: {fix}"
+            )
         named = list(zip(header, map(str.strip, cells), strict=False))
         if any(cell and not name for name, cell in named):
             raise UsageError(f"{place} has a value in an unnamed column: name the column, or remove it")

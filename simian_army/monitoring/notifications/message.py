@@ -51,12 +51,12 @@ NEXT_STEPS = {
         "repair the target manually, then close the fault: `simian revert {run} --force --reason TEXT{config}`."
     ),
     Phase.JUDGED: (
-        "faults are paused in this group until you analyse the run with `simian analyse {run}{config}`. `simian "
-        "audit --run {run}{config}` shows what happened."
+        "new faults on this workload are blocked until you analyse the run with `simian analyse {run}{config}`. "
+        "To see what happened, use `simian audit --run {run}{config}`."
     ),
     Phase.PENDING: "approve the fault with `{approve}`. `simian status{config}` lists all pending approvals.",
     Phase.ANALYSED: (
-        "faults may start in this group again, unless another failed run still blocks it. `simian audit --run "
+        "faults are allowed on this workload again, unless another failed run still blocks it. `simian audit --run "
         "{run}{config}` shows the analysis."
     ),
     Phase.CHANGED: "`simian conform{config}` lists all findings, with the commands that fix them.",
@@ -115,7 +115,7 @@ def _headline(event: AuditEvent) -> str:
         case Phase.HALTED | Phase.RESUMED:
             return f"{data.scope or 'the fleet'} was {event.phase} by {_author(event)}"
         case Phase.JUDGED if is_bad_outcome(event):
-            what = f"{fault} on {target}; faults are paused in {data.group or target}"
+            what = f"{fault} on {target}; new faults on {data.group or target} are blocked"
             return (
                 f"{outcome_word(event)}: {f'a rollout of {target} violated the steady state' if _case(event) else what}"
             )

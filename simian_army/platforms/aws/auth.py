@@ -166,7 +166,11 @@ class Login:
         account, arn = str(answer.get("Account", "")), str(answer.get("Arn", ""))
         allowed = (self.expected,) if self.expected else self.settings.accounts
         if not account or (allowed and account not in allowed):
-            problem = f"these credentials belong to account {account or 'unknown'}, not to {' or '.join(allowed)}"
+            problem = (
+                f"these credentials belong to account {account}, not to {' or '.join(allowed)}"
+                if account
+                else "the account for these credentials is unknown"
+            )
             fix = "use a different profile or role, or correct platforms.aws.accounts"
             raise WrongPlace(f"{call}: {problem}, so no further requests were sent; {fix}")
         return CallerIdentity(account, arn, arn.split(":")[1] if arn.startswith("arn:") else "aws", endpoint)

@@ -89,7 +89,7 @@ class AlarmReader(Value):
         ]
         if not region_clients:
             raise PlatformError(
-                f"aws: {', '.join(scopes)} matches no configured account and region; see platforms.aws.regions"
+                f"aws: no configured account/region matches {', '.join(scopes)}; see platforms.aws.regions"
             )
         return self.lists.each(lambda region_client: list(_read_alarms(region_client, patterns)), region_clients)
 

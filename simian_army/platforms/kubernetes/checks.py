@@ -38,7 +38,7 @@ AT_ONCE = 8
 """The maximum number of concurrent requests. With many configured namespaces, there may be thousands to send."""
 
 _WITHOUT = {
-    "events": "faults are not announced with Kubernetes Events",
+    "events": "no Kubernetes Events are created for faults",
     "pods": "results cannot show how an evicted pod terminated",
     "services": "workloads that call an affected Service are not monitored, and `traffic: true` has no effect",
     "configmaps": "workloads that refer to an affected Service only through a ConfigMap are not monitored",

@@ -26,7 +26,7 @@ def add_mark(obj: Json, mark: Mark) -> list[Json]:
         Refused: the object is already marked.
     """
     if marks.is_marked(obj):
-        raise Refused(f"another fault is already active: {marks.mark_text(obj) or 'label ' + marks.LABEL}")
+        raise Refused(f"another fault is already active: {marks.mark_text(obj) or 'found label ' + marks.LABEL}")
     metadata = obj["metadata"]
     operations: list[Json] = [_same_version(obj)]
     if metadata.get("labels") is None:

@@ -8,8 +8,8 @@ cannot run this code, so the chart has a copy in ``files/rights.json``. Tests co
 a real API server's audit log to check that no permission is missing or unused. The exception is ``create`` on
 ``pods/exec``: the server checks this permission before running a command, but it never appears in the audit log.
 
-Permission to list nodes and pods is always included, because faults from an earlier configuration may still need to be
-found and reverted. No permission is needed to read the fleet's signing key: the chart passes it in an environment
+The agent can always list nodes and pods, because they may carry marks of faults from an earlier configuration that
+must be reverted. No permission is needed to read the fleet's signing key: the chart passes it in an environment
 variable, since a mounted Secret file would be group-readable.
 """
 

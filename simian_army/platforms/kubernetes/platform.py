@@ -319,7 +319,7 @@ class Kubernetes(Value):
         if present is None:
             raise Gone(f"{pod} is gone")
         if present["metadata"].get("resourceVersion") != version:
-            raise Conflict(f"{pod} has changed since it was checked")
+            raise Conflict(f"{pod} has changed since the safety checks ran")
 
     def delete(self, target: Target, grace: int | None = None, version: str = "") -> None:
         body = {"apiVersion": "v1", "kind": "DeleteOptions", **_options(target, grace, version)}

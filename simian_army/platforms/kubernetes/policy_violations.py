@@ -67,7 +67,7 @@ class PolicyResults(Struct):
     def violations(self, namespace: str) -> Sequence[PolicyViolation]:
         """Return the policy violations in a namespace.
 
-        If the configured namespaces use wildcards, reports are listed cluster-wide, so the result covers other
+        Unless the configuration lists its namespaces by name, reports are read cluster-wide, so the result covers other
         namespaces too.
 
         Raises:

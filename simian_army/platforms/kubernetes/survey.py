@@ -38,7 +38,7 @@ Beyond that, a single cluster-wide list is faster, and is used if it is permitte
 def survey(finder: Finder, targets: Sequence[Target], kinds: Sequence[str]) -> dict[str, Health]:
     """Return the health of each target's workload, keyed by ``namespace/Kind/name``.
 
-    The result also shows how many pods the workload can lose under each kind of limit in ``kinds``: ``pdb`` for
+    The result also shows how many pods each workload can lose under each kind of limit in ``kinds``: ``pdb`` for
     PodDisruptionBudgets, and ``hpa`` for autoscaler minimums.
 
     Raises:

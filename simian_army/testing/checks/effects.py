@@ -107,7 +107,7 @@ def check_revert_without_inject(harness: FaultHarness) -> None:
     fault = harness.prepared()
     before, writes = harness.world.look(), harness.world.writes()
     result = harness.revert(fault, harness.mark(fault))
-    expect(result.holds, f"reverting a fault that was never injected failed: {result.detail}")
+    expect(result.holds, f"revert() failed for a fault that was never injected: {result.detail}")
     expect(harness.world.writes() == writes, "revert() wrote to the platform, although no fault was injected")
     expect_unchanged(before, harness.world.look(), "no fault was injected, but revert()")
 

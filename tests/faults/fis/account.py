@@ -82,7 +82,7 @@ class Account:
         return dict(self.world.api("fis").get_experiment_template(id=template)["experimentTemplate"]["tags"])
 
     def group(self, name: str, size: int = 3) -> list[str]:
-        """Make an Auto Scaling Group that opted in, and return the ids of its instances."""
+        """Make an Auto Scaling group that opted in, and return the ids of its instances."""
         self.world.group(name, size, **OPTED_IN, app=name)
         (made,) = self.world.api("autoscaling").describe_auto_scaling_groups(AutoScalingGroupNames=[name])[
             "AutoScalingGroups"

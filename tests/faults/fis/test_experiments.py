@@ -196,7 +196,7 @@ def test_a_template_that_changes_after_the_check_does_not_run(
         account.run(app)
     account.wait(app, 0)
     assert len(account.fis.experiments) == starts
-    assert "the template was changed after it was checked" in result(app).reason
+    assert "the template was modified after the safety checks" in result(app).reason
 
 
 def test_an_experiment_that_begins_late_is_followed(

@@ -180,7 +180,7 @@ def test_managed_instance_that_ec2_hides_can_opt_out(ask: Questions) -> None:
 
 def test_too_many_candidates(ask: Questions, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(refusals, "MOST_CANDIDATES", 2)
-    assert "FIS could select from 3 resources, but the limit is 2" in ask.denial(stress("web"))
+    assert "3 resources, but the limit is 2" in ask.denial(stress("web"))
 
 
 def test_the_quorum_counts_what_fis_may_stop_and_not_what_it_only_burdens(ask: Questions) -> None:
@@ -292,7 +292,7 @@ def test_a_paused_volume_needs_the_consent_of_its_instance_and_spares_the_agent(
     assert ask.denial(pause) == ""
     monkeypatch.setenv("SIMIAN_INSTANCE", name)
     with Account(ask.world, tmp_path).app() as app:
-        assert "is the instance that the agent runs on" in Questions(ask.account, app).denial(pause)
+        assert "the agent runs on instance " in Questions(ask.account, app).denial(pause)
 
 
 def test_api_errors_need_the_consent_of_the_role(ask: Questions) -> None:

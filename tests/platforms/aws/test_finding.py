@@ -1,4 +1,4 @@
-"""Which instances and Auto Scaling Groups a selector finds, in which accounts and regions, and what is known of each."""
+"""Which instances and Auto Scaling groups a selector finds, in which accounts and regions, and what is known of each."""
 
 from __future__ import annotations
 

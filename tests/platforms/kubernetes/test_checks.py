@@ -96,7 +96,7 @@ def test_faults_go_on_without_events_so_a_missing_permission_is_only_noted() -> 
     with serving(answer) as server, connected(server.url, namespaces=("shop",)) as cluster:
         (told,) = [evidence for evidence in cluster.check([PodEvict(cluster)]) if "events" in evidence.detail]
     assert (told.holds, NOTE in told.facts) == (True, True)
-    missing, _, advice = told.detail.partition(", so faults are not announced with Kubernetes Events: ")
+    missing, _, advice = told.detail.partition(", so no Kubernetes Events are created for faults: ")
     assert missing == "may not create events in shop"
     assert advice.startswith("add to a Role in namespace shop: ")
 

@@ -184,7 +184,7 @@ class InstanceFailover(_RdsFailover):
         events = self._events("db-instance", now - _RECENT)
         if (earlier := last(events, "failover")) and now - earlier.at < REST:
             raise self.refusal(
-                f"AWS reported a failover less than {span(REST)} ago, and would abandon another one started so soon; "
+                f"AWS reported a failover less than {span(REST)} ago, and would abandon a new one; "
                 f"wait until {earlier.at + REST:%H:%M} UTC"
             )
         self._expect_no_blue_green(obj)

@@ -39,7 +39,7 @@ def plan_failovers(port: AwsPort, others: Sequence[Target], now: datetime) -> di
     targets = [other for other in candidates(others) if other.kind in (DATABASE, CACHE)]
     if len(targets) > MOST_DATABASES:
         raise Refused(
-            f"FIS could select from {len(targets)} databases and caches, but the limit is {MOST_DATABASES}: "
+            f"the template matches {len(targets)} databases and caches, but the limit is {MOST_DATABASES}: "
             "narrow the template's targets"
         )
     states = [(target, _plan(port, target, now)) for target in targets]

@@ -155,7 +155,7 @@ class Fis(Value):
         yield from filter(None, [self.irreversible_because(fault)])
         yield from refusals.of_skipped_actions(template, fault.others)
         if any(other.kind == "network-interface" and other.facts.get(fis.IS_DATABASE) for other in fault.others):
-            yield "a target subnet contains a database or cache; the run does not check for a standby or for recovery"
+            yield "a target subnet contains a database or cache, whose standby and recovery will not be checked"
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
             yield "the injected API errors affect everything that uses the role, but only the role's opt-in is checked"
@@ -171,7 +171,7 @@ class Fis(Value):
         if obj is None:
             raise Gone(f"{fault.target}: not found")
         if _read(obj).digest != _undo(fault, "template"):
-            raise Refused("the template was changed after it was checked")
+            raise Refused("the template was modified after the safety checks")
         start, token = self._start(fault, mark), _token(fault, mark)
         # Recorded before the request: if its response is lost, the revert waits for a late start.
         start.sent = self.clock.monotonic()
@@ -202,7 +202,7 @@ class Fis(Value):
             return Evidence(holds=False, detail=detail, code=Code.LOST_MARK if obj else Code.OTHER)
         experiment, start = self._find(fault, mark), self._start(fault, mark)
         if experiment is None:
-            return Evidence(holds=False, detail="FIS does not list an experiment for this run yet", under_way=True)
+            return Evidence(holds=False, detail="this run's experiment has not appeared in FIS yet", under_way=True)
         ending, more = experiment.ending()
         if ending not in ("", COMPLETED):
             return Evidence(holds=False, detail=f"{experiment}{more}", ending=ending)
@@ -248,7 +248,7 @@ class Fis(Value):
             return ""
         template = experiment.template
         if template is None or template.digest != _undo(fault, "template"):
-            return "the template was changed after it was checked"
+            return "the template was modified after the safety checks"
         chosen = experiment.chosen(self.port.region(fault.target)) or {}
         checked = _undo(fault, "checked")
         known = {checked[at : at + _HASH] for at in range(0, len(checked), _HASH)}
@@ -290,7 +290,7 @@ class Fis(Value):
             raise
         if experiment is None and start.sent is not None and self.clock.monotonic() < start.sent + LATE_START:
             return Evidence(
-                holds=False, detail="FIS does not list the experiment yet, but may still start it", under_way=True
+                holds=False, detail="the experiment has not appeared in FIS yet, but may still start", under_way=True
             )
         if experiment and experiment.status not in (*ENDED, "stopping"):
             experiment = self._stop(fault, experiment)

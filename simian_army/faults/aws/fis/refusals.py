@@ -102,7 +102,7 @@ def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
                 "check its tags, filters and selection mode"
             )
     if (count := len(candidates(others))) > MOST_CANDIDATES:
-        yield f"FIS could select from {count} resources, but the limit is {MOST_CANDIDATES}: narrow the targets"
+        yield f"the template matches {count} resources, but the limit is {MOST_CANDIDATES}: narrow the targets"
     for other in others:
         yield from (f"the experiment could affect {other}, {reason}" for reason in _of_resource(other) if reason)
 

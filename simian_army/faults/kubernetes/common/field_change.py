@@ -168,7 +168,7 @@ def change_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldCh
     """
     obj = read_unmarked(port, fault)
     if not is_same(value_at(obj, change.path), change.before):
-        raise Conflict(f"{fault.target}: {change} has changed since it was checked")
+        raise Conflict(f"{fault.target}: {change} has changed since the safety checks ran")
     patched = port.patch(fault.target, [*port.mark(obj, mark), *set_value(obj, change.path, change.after)])
     if not change.is_on(patched):
         stored = replace(change, after=value_at(patched, change.path))

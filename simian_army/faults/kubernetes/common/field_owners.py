@@ -80,7 +80,7 @@ def _replace_entries(
         except (Conflict, Gone):
             continue
         return ""
-    return f"{target}: restoring the field managers of {'.'.join(path)} failed after {TRIES} conflicts; try again"
+    return f"{target}: could not restore the field managers of {'.'.join(path)} after {TRIES} conflicts; try again"
 
 
 def _restored_entries(obj: Json, path: Path, owners: Sequence[Owner]) -> list[dict[str, Any]] | None:

@@ -41,7 +41,9 @@ def expect_unmarked(name: str, obj: Json) -> None:
         Refused: the object has a fault's label or annotation.
     """
     if marks.is_marked(obj):
-        raise Refused(f"{name}: another fault is already active: {marks.mark_text(obj) or 'label ' + marks.LABEL}")
+        raise Refused(
+            f"{name}: another fault is already active: {marks.mark_text(obj) or 'found label ' + marks.LABEL}"
+        )
 
 
 def read_pod(port: KubernetesPort, fault: Fault) -> dict[str, Any]:

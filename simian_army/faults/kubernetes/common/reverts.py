@@ -118,7 +118,7 @@ def altered_error(fault: Fault, field: str, reverted: Evidence) -> SimianError:
     immediately and passes the result as ``reverted``.
     """
     problem = (
-        f"{fault.target}: the API server stored a different value in {field} than was requested "
+        f"{fault.target}: the API server changed the value that was sent for {field} "
         "(possibly because of an admission webhook)"
     )
     return Refused(f"{problem}; reverted") if reverted.holds else Unknown(f"{problem}: {reverted.detail}")

@@ -56,7 +56,7 @@ class ProxyFault(KubernetesFault):
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
         "struck": "the fault's target, needed to verify the signature in the fault's annotation",
-        "bearers": "the helper Service that the fault creates and annotates, as kind/namespace/name",
+        "bearers": "the kind/namespace/name of the helper Service that the fault creates and annotates",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)
@@ -108,7 +108,7 @@ class ProxyFault(KubernetesFault):
     def inject(self, fault: Fault, mark: Mark) -> None:
         service, change = read_unmarked(self.port, fault), self.change(mark.undo)
         if value_at(service, change.path) != change.before:
-            raise Conflict(f"{fault.target}: {change} has changed since it was checked")
+            raise Conflict(f"{fault.target}: {change} has changed since the safety checks ran")
         helper, proxies = CreatedObject(self.port, HELPER_KIND, fault), self._proxies(fault, mark.undo)
         metadata = helper.metadata(mark)
         manifest = {

@@ -52,7 +52,7 @@ PERMISSIONS = tuple(
 
 REASON = (
     "the load balancer targets pods directly, so requests would fail until the proxy pods pass its health checks; "
-    "make the load balancer target nodes, or choose another Service"
+    "configure the load balancer to target nodes, or choose another Service"
 )
 
 BALANCED: Mapping[str, object] = {

@@ -87,7 +87,7 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
 
 
 def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int) -> Iterator[str]:
-    """Describe the policies that would block a namespace's pods from reaching an external host through proxy pods."""
+    """Describe the NetworkPolicies that would block traffic to an external host once the fault proxies it."""
     traffic = Traffic(namespace, {}, port)
     on_proxies = [
         policy for policy in policies if "Ingress" in policy_types(policy) and policy_selects(policy, MANAGED)
@@ -127,7 +127,8 @@ def _has_addresses(policy: Json, direction: str, traffic: Traffic) -> bool:
 
 
 def _names(policies: Sequence[Json]) -> str:
-    return f"NetworkPolicy {' and '.join(str(policy['metadata']['name']) for policy in policies)}"
+    first, *others = (str(policy["metadata"]["name"]) for policy in policies)
+    return f"NetworkPolicy {first}" + (f" (along with {', '.join(others)})" if others else "")
 
 
 def _matches(selector: Mapping[str, object] | None, labels: Labels) -> bool:

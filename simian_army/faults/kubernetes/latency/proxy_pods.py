@@ -116,7 +116,7 @@ class ProxyPods(Value):
             Refused: the pods would be rejected, or the fault's duration is too short for them to start.
         """
         if (hold := self.fault.hold.total_seconds()) <= REVERT_SECONDS + _LAST_SECONDS:
-            problem = "which is too short for the proxy pods to start and for the fault to be reverted"
+            problem = "which is too short to start the proxy pods and revert the fault"
             raise Refused(f"{self.fault.target}: `hold` is {hold:g} s, {problem}; set `hold` to at least 30s")
         metadata = {**self._place(created_object_name(self.fault)), "annotations": {}}
         spec = SidecarSpec((ProxiedPort("any", 1024, ""),), (), until=self.port.clock.now(), seconds=0)

@@ -171,7 +171,7 @@ _HIDDEN: Mapping[str, str] = {
 """The toxic types that cannot be detected from successful probe requests, mapped to an explanation for the user."""
 
 _SURE = 15
-"""The number of affected probe requests needed to conclude that a toxic (a toxiproxy effect) is not working.
+"""How many probe requests a toxic (a toxiproxy effect) should have affected before it is judged not to be working.
 
 This applies to toxics that affect only some connections. For example, if a toxic affects half of them, the probe needs
 30 responses in total. With that many, the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in

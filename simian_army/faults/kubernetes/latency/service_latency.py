@@ -80,7 +80,7 @@ class ServiceLatency(ProxyFault):
         expect_suitable(self.port, fault, service)
         selector = value_at(service, _SELECTOR)
         if selector_to_query({"matchLabels": selector}) != fault.target.facts.get("selects"):
-            raise Refused(f"{fault.target}: spec.selector has changed since it was checked")
+            raise Refused(f"{fault.target}: spec.selector has changed since the safety checks ran")
         return {"selector": selector, "owners": owners_to_undo(service, _SELECTOR), **self.try_create(fault, selector)}
 
     def warnings(self, fault: Fault) -> Iterator[str]:

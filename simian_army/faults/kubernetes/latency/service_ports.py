@@ -22,7 +22,7 @@ def port_numbers(name: str, pods: Sequence[Json]) -> list[int]:
 
 
 def port_names(number: int, pods: Sequence[Json]) -> list[str]:
-    """Return the names that ``pods`` give to TCP port ``number``, except names that are also used for another port."""
+    """Return the names of TCP port ``number`` in ``pods``, except names that also refer to another port number."""
     ports = [port for pod in pods for container in containers_of(pod) for port in items_at(container, ("ports",))]
     tcp = [port for port in ports if port.get("protocol", "TCP") == "TCP" and port["containerPort"] == number]
     names = {str(port["name"]) for port in tcp if port.get("name")}

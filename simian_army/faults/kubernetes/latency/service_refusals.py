@@ -129,7 +129,7 @@ def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str
     pods = [pod for pod in port.list_namespace("pod", namespace, query) if not is_terminating(pod)]
     ready = [pod for pod in pods if is_ready(pod)]
     if not ready:
-        yield f"none of the Service's {len(pods)} pods ({query}) is ready; wait for a pod to become ready"
+        yield f"the Service has no ready pods ({len(pods)} found with selector {query}); wait until one is ready"
         return
     problems = {problem: pod["metadata"]["name"] for pod in reversed(ready) for problem in _pod_problems(pod)}
     yield from (f"pod {first} {problem}" for problem, first in problems.items())

@@ -65,7 +65,7 @@ class NetworkPartition(KubernetesFault):
     undo = {
         "label": f"the value of the label {LABEL} that the fault puts on the pod",
         "struck": "the fault's target, needed to verify the signature in the fault's annotation",
-        "bearers": "the NetworkPolicy that the fault creates and annotates, as kind/namespace/name",
+        "bearers": "the kind/namespace/name of the NetworkPolicy that the fault creates and annotates",
     }
     permissions = (
         *allow("get,patch", "pods"),

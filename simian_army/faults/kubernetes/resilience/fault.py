@@ -193,8 +193,8 @@ class ResilienceTests(KubernetesFault):
         endpoint, isolation = find_endpoint(workload, services, params), isolate(port, workload, services)
         if isolation.gated_because not in ("", SELECTS_ALL) and not params.get("attended"):
             reason = (
-                "the test pod must keep that label, and its errors could appear in the service's metrics; "
-                "to accept this risk, run `simian test` manually"
+                "the test pod must keep that label; errors from the pod could then appear in the service's metrics. "
+                "To accept this risk, run `simian test` manually"
             )
             raise Refused(f"{isolation.gated_because}, so {reason}")
         design = PodDesign(endpoint, isolation, port.resilience_settings(), pod_user(port, scope))
@@ -220,6 +220,6 @@ def _notes(template: Json, design: PodDesign) -> Iterator[str]:
         yield f"A readiness gate keeps traffic away from the test pod, because {reason}."
         yield "Errors from the test pod may appear in the service's metrics."
     if names := [each["name"] for each in items_at(template, "spec.initContainers")]:
-        yield f"Each test pod runs the init containers {', '.join(names)}."
+        yield f"Each test pod runs the workload's init containers ({', '.join(names)})."
     if not design.endpoint.path:
         yield f"The tests only open connections to port {design.endpoint.port}; they send no HTTP requests."

@@ -125,7 +125,7 @@ def check_startup(pod: RunningPod, endpoint: Endpoint) -> ResilienceTest:
         return ResilienceTest(STARTUP, "", evidence, (weakness(WeaknessId.READY_TOO_EARLY, evidence),), ruled_out)
     evidence = f"{ready}; {_failed(requests, endpoint)}"
     if len(failures) >= ENOUGH:
-        return ResilienceTest(STARTUP, "", f"{evidence} at irregular times, so the baseline is unstable", (), ruled_out)
+        return ResilienceTest(STARTUP, "", f"{evidence} at irregular times, so the cause is unclear", (), ruled_out)
     if endpoint.lacks_path:
         return ResilienceTest(STARTUP, "", f"{evidence}; {NO_PATH}", (), ruled_out)
     return ResilienceTest(STARTUP, "", evidence, (), (*ruled_out, WeaknessId.READY_TOO_EARLY), is_complete=True)

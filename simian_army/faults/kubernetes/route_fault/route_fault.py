@@ -12,7 +12,7 @@ from simian_army.core.model import Evidence, Fault, Json, Mark, Target
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.kubernetes import KubernetesNearPort
 from simian_army.core.protocols import BlastRadius
-from simian_army.core.text import whole_number
+from simian_army.core.text import counted, whole_number
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.field_change import OWNERS, owners_from_undo, owners_to_undo
 from simian_army.faults.kubernetes.common.field_owners import restore_owners
@@ -130,7 +130,7 @@ class RouteFault(KubernetesFault):
         routes = ROUTES[fault.target.kind](obj)
         fields = routes.fault_fields()
         if not fields or any(field.value is not None for field in fields):
-            raise Conflict(f"{fault.target}: {'.'.join(routes.path)} has changed since it was checked")
+            raise Conflict(f"{fault.target}: {'.'.join(routes.path)} has changed since the safety checks ran")
         # The route indexes cannot be stale, because the patch fails if the object has changed since it was read.
         patched = type(routes)(self.port.patch(fault.target, [*self.port.mark(obj, mark), *_add_fault(routes, wanted)]))
         stored = [field.value for field in patched.fault_fields()]
@@ -197,7 +197,7 @@ def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch
         else "the injected fault is not present"
     )
     kept = (
-        f"; faults set by another user or controller were left in place ({len(fields) - len(removed)})"
+        f"; did not remove {counted(len(fields) - len(removed), 'fault')} set by another user or controller"
         if len(removed) < len(fields)
         else ""
     )

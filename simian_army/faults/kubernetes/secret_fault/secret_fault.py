@@ -113,7 +113,7 @@ class SecretFault(KeyFault):
         change, secret = self.change(mark.undo), read_unmarked(self.port, fault)
         key, before = str(mark.undo.get("key")), value_at(secret, change.path)
         if not isinstance(before, str) or digest(fault.target, key, before) != mark.undo.get("digest"):
-            raise Conflict(f"{fault.target}: {change} has changed since it was checked")
+            raise Conflict(f"{fault.target}: {change} has changed since the safety checks ran")
         create_backup(self.port.secrets(), fault.target, mark, key, before)
         try:
             change_field(self.port, fault, mark, replace(change, before=before))
