@@ -86,4 +86,4 @@ def test_the_limits_are_those_of_the_code() -> None:
     assert "(default: 1h for URLs, 1m for files)" in TEXT
     assert f"limited to {feed.ANSWER_TIMEOUT:g} s and {feed.LIMIT >> 20} MiB" in TEXT
     assert f"{FIRES:,} runs" in PAGE
-    assert f"{READS:,} targets" in PAGE
+    assert f"selected {READS:,} targets" in PAGE

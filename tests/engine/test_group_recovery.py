@@ -271,7 +271,7 @@ def test_after_a_restart_the_remaining_time_counts(
     [
         (Phase.STUCK, {"tries": 6}, "bad", "the fault could not be reverted; back"),
         (Phase.UNKNOWN, {}, "bad", "it is unknown whether the fault was injected"),
-        (Phase.FAILED, {}, "bad", "event is 'failed'"),
+        (Phase.FAILED, {}, "bad", "the fault's last recorded event is 'failed'"),
         (Phase.CLOSED, {"recovered": 12.0}, "clean", "back"),
         (Phase.CLOSED, {"recovered": 301.0}, "bad", "observed after 301.0 s"),
         (Phase.CLOSED, {"forced": True, "author": "ann", "reason": "x"}, "bad", "force-closed by ann"),

@@ -368,7 +368,9 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "analysis (1) affected only other workloads" in allowed(guard(scene(recent=[failed_run(cart)])))
+    assert "the failed runs awaiting analysis (1) affected only other workloads" in allowed(
+        guard(scene(recent=[failed_run(cart)]))
+    )
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"
     assert allowed(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(facts=FINISHED),))))
     drain = failed_run("", "uid-n1", also_stopped=(WEB,))

@@ -146,7 +146,7 @@ class AlwaysWritesInRevert(ServiceCut):
         return result
 
 
-@fails("revert_without_inject", "never injected: it is not cut")
+@fails("revert_without_inject", "failed for a fault that was never injected: it is not cut")
 class RevertNeedsInject(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         is_cut = LABEL in selector_of(self.port.get(fault.target))

@@ -180,7 +180,7 @@ def test_managed_instance_that_ec2_hides_can_opt_out(ask: Questions) -> None:
 
 def test_too_many_candidates(ask: Questions, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(refusals, "MOST_CANDIDATES", 2)
-    assert "3 resources, but the limit is 2" in ask.denial(stress("web"))
+    assert "the template matches 3 resources, but the limit is 2" in ask.denial(stress("web"))
 
 
 def test_the_quorum_counts_what_fis_may_stop_and_not_what_it_only_burdens(ask: Questions) -> None:
