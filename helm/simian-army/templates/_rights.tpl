@@ -81,6 +81,9 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
 {{- range concat (dig "safety" "probes" list $config) (dig "safety" "look" list $config) -}}{{- if .node_pressure -}}{{- $pressure = true -}}{{- end -}}{{- end -}}
 {{- $when := dict "" true "wide" $wide "budgets" $struck.budgets "scaled" $struck.scaled "served" $struck.served "pressure" $pressure "rollback" (dig "immune" "rollback" false $config) "reports" (dig "observe" "policy_reports" false $config) "policies" (gt (len (dig "safety" "policies" list $config)) 0) -}}
 {{- $_ := set $when "rollouts" (not (empty (dig "immune" "after_rollout" "" $config))) -}}
+{{- range $config.monkeys -}}
+  {{- if has "rollout" (dig "kinds" list (.select | default dict) | toStrings) -}}{{- $_ := set $when "selectsRollouts" true -}}{{- end -}}
+{{- end -}}
 {{- $_ := set $when "references" $when.rollback -}}
 {{- $_ := set $when "gameDays" $values.gameDays.enabled -}}
 {{- $revisions := $when.rollouts -}}
@@ -107,11 +110,6 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
 {{- range $values.rights.owners -}}
   {{- $rows = append $rows (dict "who" (list "agent" "leaver") "where" "around" "group" .group "resources" (list .resource) "verbs" (list "get" "list") "when" "" "names" "") -}}
   {{- $rows = append $rows (dict "who" (list "agent") "where" "around" "group" .group "resources" (list (printf "%s/scale" .resource)) "verbs" (list "get") "when" "" "names" "") -}}
-{{- end -}}
-{{- range $config.monkeys -}}
-  {{- if has "rollout" (dig "kinds" list (.select | default dict) | toStrings) -}}
-    {{- $rows = append $rows (dict "who" (list "agent") "where" "near" "group" "argoproj.io" "resources" (list "rollouts") "verbs" (list "get" "list") "when" "" "names" "") -}}
-  {{- end -}}
 {{- end -}}
 {{- $runs := dig "platforms" "kubernetes" "exec" false $config -}}
 {{- range $mine -}}

@@ -255,6 +255,8 @@ TABLE: tuple[PermissionRow, ...] = (
     # to find the callers of an affected Service; without it they are not watched
     PermissionRow(_AGENT, "around", "", ("services",), ("list",), when="callers"),
     PermissionRow(_AGENT, "near", "", ("configmaps",), ("list",), when="configMaps"),
+    # to test Argo Rollouts, which are targets only if a monkey lists them in `select.kinds`
+    PermissionRow(_AGENT, "near", ARGO_ROLLOUT.group, ("rollouts",), ("get", "list"), when="selectsRollouts"),
     # to identify the cluster
     PermissionRow(_AGENT, "cluster", "", ("namespaces",), ("get",), names="root"),
     # for guards
@@ -378,9 +380,7 @@ def _for_searches(program: Program, needs: PermissionNeeds) -> Iterator[Grant]:
     for selector in needs.finds if program == "agent" else ():
         kind = find_kind(selector.kind)
         scopes = _scopes("near", needs) if kind.namespaced else ("",)
-        # Faults declare `get` on their own targets, except on Argo Rollouts, which a monkey selects only on request.
-        verbs = ("get", "list") if kind == ARGO_ROLLOUT else ("list",)
-        yield from (Grant(scope, kind.group, kind.plural, verb) for scope in scopes for verb in verbs)
+        yield from (Grant(scope, kind.group, kind.plural, "list") for scope in scopes)
 
 
 def _applies(when: str, needs: PermissionNeeds) -> bool:
@@ -399,6 +399,7 @@ def _applies(when: str, needs: PermissionNeeds) -> bool:
         "configMaps": needs.callers and needs.search_configmaps and bool(needs.kinds),
         "pressure": needs.pressure,
         "rollouts": needs.rollouts,
+        "selectsRollouts": any(find_kind(selector.kind) == ARGO_ROLLOUT for selector in needs.finds),
         "rollback": needs.rollback,
         "references": needs.rollback and needs.references,
         "reports": needs.reports,
