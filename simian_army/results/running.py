@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta, tzinfo
 
+from simian_army.core.resilience import TEST_POD
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
 from simian_army.results.record import FaultRecord, RunRecord
@@ -16,6 +17,9 @@ This allows time to check the targets and measure the steady state.
 
 HELD = "held"
 """The label shown while a run waits for an active fault to reach its deadline."""
+
+TESTING = "running resilience tests"
+"""The label shown while resilience tests run. They usually finish well before their deadline."""
 
 
 class Wait(Value):
@@ -52,6 +56,8 @@ def current_wait(run: RunRecord, now: datetime) -> Wait | None:
     open_faults = [fault for fault in run.injected if not fault.over]
     held = [fault.deadline for fault in open_faults if fault.is_held and not fault.end]
     if held and max(held) > now:
+        if all(fault.kind == TEST_POD for fault in open_faults):
+            return Wait(TESTING, max(held), at_most=True)
         return Wait(HELD, max(held))
     recovering = [fault for fault in open_faults if _recovers_until(fault) > now]
     if any(fault.is_held and not fault.end for fault in recovering):

@@ -13,6 +13,8 @@ from simian_army.engine import hold
 from simian_army.faults.kubernetes.resilience.lifecycle_tests import weakness
 from simian_army.faults.kubernetes.resilience.running_pod import Stopped
 from simian_army.faults.kubernetes.resilience.session import Session
+from simian_army.results.record import read_record
+from simian_army.results.running import TESTING, current_wait
 from simian_army.results.runs import result_of
 from tests.stories.game_days import write_steps
 from tests.stories.rollouts import ROLLOUT_CRD
@@ -235,3 +237,10 @@ def test_check_applies_the_cooldown_only_to_faults(shop):
     shop.configure(TESTS, EVICT_PODS, budget="cooldown: 30d")
     output = simian(shop, "check").stdout
     assert ("monkeys[0].schedule" in output, "monkeys[1].schedule" in output) == (False, True), output
+
+
+def test_countdown_shows_the_deadline_as_an_upper_limit(shop):
+    with running_test(shop) as (app, run):
+        wait = current_wait(read_record(events(app, run=run)), app.context.clock.now())
+
+    assert (wait.what, wait.at_most) == (TESTING, True)

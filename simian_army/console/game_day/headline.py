@@ -15,7 +15,7 @@ from simian_army.gameday.progress import FOR_PERSON, FOR_TIME, NOTED, GameDayPro
 from simian_army.report.model import STATUS_OF_WORD
 from simian_army.results.game_days import stored_result
 from simian_army.results.model import sentence
-from simian_army.results.running import HELD, current_wait
+from simian_army.results.running import HELD, TESTING, current_wait
 
 RUNNING, WAITING, COMING = "running", "waiting", "coming"
 """The CSS classes for a game day or step that has no result yet. Finished ones use their report status instead."""
@@ -88,7 +88,7 @@ def _running(shown: ShownDay, step: StepProgress) -> Headline:
     word, text = f"Step {step.number} of {len(day.planned)}", f"{activity(shown, step)} {_then(day)}"
     if not (wait and wait.until):
         return Headline(RUNNING, word, text)
-    counts = "until the revert" if wait.what == HELD else "left to recover"
+    counts = {HELD: "until the revert", TESTING: "left at most"}.get(wait.what, "left to recover")
     return Headline(RUNNING, word, text, _timer(wait.until - shown.now), counts)
 
 
