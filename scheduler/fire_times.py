@@ -38,7 +38,7 @@ def upcoming(schedule: Schedule, after: datetime, zone: ZoneInfo, seed: str) -> 
     # These have no fire times, so avoid searching eight years for one.
     if isinstance(schedule, RolloutSchedule | ManualSchedule):
         return
-    day = after.astimezone(zone).date() - DAY  # jitter may move a fire past midnight
+    day = after.astimezone(zone).date() - DAY  # jitter may delay a run past midnight
     days_without_fire = 0
     while days_without_fire < MAX_DAYS_WITHOUT_FIRE:
         days_without_fire += 1

@@ -176,7 +176,7 @@ class FiringDays(Value):
             chance: the probability of a fault on a day when the monkey runs and no earlier fault blocks it.
             least: the minimum number of days between two faults.
         """
-        # Run through the sample twice and count only the second pass, when the initial state has worn off.
+        # Run through the sample twice and count only the second pass, once the initial state no longer matters.
         firing_days = (*self.fires, *(day + self.days for day in self.fires))
         blocked, faults = 0.0, 0.0
         unblocked_at = [0.0] * (len(firing_days) + 1)

@@ -163,7 +163,7 @@ class MonkeyTrigger(Struct):
         with self._lock:
             fire_time = self._next.get(monkey)
             if fire_time is None or fire_time > self.clock.now() + EARLY:
-                return  # the heartbeat and the job race, and the other one has handled this fire
+                return  # the heartbeat and the job race to start each run, and this call lost
             delay = self.clock.now() - fire_time
             is_late = delay > MAX_DELAY
             self._plan_next(monkey, from_now=is_late)

@@ -27,7 +27,7 @@ class Phase(StrEnum):
 
     REQUESTED = "requested"  # a command asked the agent to do something
     ANNOUNCED = "announced"  # owners were notified of a fault that an upcoming run may inject
-    FIRED = "fired"  # a run of a monkey began
+    FIRED = "fired"  # a monkey started a run
     DENIED = "denied"  # a fault was not injected, or a run injected fewer than it selected
     PENDING = "pending"  # a fault waits for a person to approve it
     INTENDED = "intended"  # a fault is about to be injected; the event has everything needed to undo it
@@ -51,7 +51,7 @@ class Phase(StrEnum):
     GAMEDAY = "gameday"  # a game day reached a step, is waiting, or received a command
     MEASURED = "measured"  # a measurement from a steady-state probe
     CONCLUDED = "concluded"  # whether the steady state held in a run
-    CONFIGURED = "configured"  # a process that may lead loaded or rejected a configuration
+    CONFIGURED = "configured"  # a configuration was loaded or rejected by a process that can become the leader
     COMPARED = "compared"  # the judge compared two releases, or a release was marked good
 
 

@@ -49,7 +49,7 @@ class Code(StrEnum):
     ENDED_EARLY = "ended-early"
     NOT_REVERTED = "not-reverted"
     LOST_MARK = "lost-mark"  # the mark was removed and the effect is still there, so a person must decide
-    WRONG_PLACE = "wrong-place"  # the revert went to another cluster, account or server than the fault's
+    WRONG_PLACE = "wrong-place"  # the revert was sent to the wrong cluster, account or server
     EFFECT_REMAINS = "effect-remains"  # a plug-in reports a revert, but still observes the effect
     EDIT_CONFLICT = "edit-conflict"  # our change cannot be separated from another writer's edit
 
@@ -61,7 +61,7 @@ class Code(StrEnum):
 
     # Runs, recovery and game days
     FAULT_BEGINNING = "fault-beginning"  # the text names a fault that may be anywhere in the fleet
-    ROLLOUT_GIVEN_UP = "rollout-given-up"  # the run that was to follow a rollout will not take place
+    ROLLOUT_GIVEN_UP = "rollout-given-up"  # the run planned after a rollout was cancelled
     UNREADABLE = "unreadable"
     ON_HOLD = "on-hold"  # a command, or a step without a result, makes the game day wait for a person
     BY_OBJECT = "by-object"  # the agent stopped a game day because of its GameDay object

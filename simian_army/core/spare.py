@@ -86,7 +86,7 @@ def _days_to_keep(labels: Mapping[str, str], day: date) -> frozenset[date]:
         days = spared_days(labels.get(annotation_key(SPARE_ON), ""))
     except ValueError:
         return frozenset()
-    return frozenset(kept for kept in days if kept >= day - timedelta(days=1))  # today, if the command is for tomorrow
+    return frozenset(kept for kept in days if kept >= day - timedelta(days=1))  # keep today when adding tomorrow
 
 
 def about_fault(fleet: str, run_id: str, kind: str, deadline: datetime, command: str) -> str:

@@ -38,7 +38,7 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
     """
     kind = context.kinds[held.fault.kind]
     try:
-        # The watchdog must know the fault first, in case this process dies right after the injection.
+        # Register the fault with the watchdog first, in case this process dies right after the injection.
         holder.entrust(held)
     except Refused as refusal:
         return Injection(refused=str(refusal))
@@ -54,7 +54,7 @@ def inject_fault(context: EngineContext, holder: FaultHolder, held: HeldFault) -
     except PlatformError:
         # The change may have been applied, so revert_if_unknown has already handed the fault to the holder.
         return Injection()
-    # Another process may be the leader by now and have closed this run, in which case our fault must not stay.
+    # Another process may be the leader by now and have closed this run, in which case we must revert our fault.
     lease_lost = kind.reversible and context.lease.seconds_left() <= 0
     holder.hold(
         held, Reason(Code.LEASE_LOST, "the leader lease was lost during the injection") if lease_lost else NO_REASON

@@ -234,7 +234,7 @@ def _listed(pod: PodState, now: datetime) -> PodHistory:
     changed = changed if changed <= now else long_ago
     if pod.is_ready:  # it may have crashed and recovered since the injection
         was_ready = any(now - restart.at < STABLE_AFTER for restart in restarts)
-    else:  # it may never have been ready, unless it has run for long or has crashed
+    else:  # it may never have been ready, unless it has run for a long time or has crashed
         was_ready = bool(restarts) or changed - created > STABLE_AFTER
     readiness = [(created, True)] if was_ready else []
     readiness.append((changed, pod.is_ready))

@@ -84,7 +84,7 @@ class WatchedFault(Struct):
         lowest = history.lowest_ready(self.injected, is_late=self.is_taken_over)
         if lowest is None:
             return None
-        # Timestamps have whole seconds, so they can miss a replacement that was ready before the first list.
+        # Timestamps are in whole seconds, so they can miss a replacement that was ready before the first list.
         listed, count = history.ready[0]
         left = (pod.leaving for pod in self.removed_pods() if pod_group(pod.latest.target) == group)
         has_left = any(at and self.injected <= at <= listed for at in left)

@@ -254,7 +254,7 @@ class RequestStream(Struct):
         """Record a failed request. If it violates the steady state, return the time at which the outage began."""
         if not failed.is_fast:
             return failed.sent
-        insort(self._fast_failures, failed.sent)  # a timeout is known later than a refusal that followed it
+        insort(self._fast_failures, failed.sent)  # timeouts arrive after the refusals of later requests
         near = [sent for sent in self._fast_failures if abs(sent - failed.sent) <= WINDOW]
         spans = zip(near, near[FAILURES - 1 :], strict=False)
         return max((first for first, last in spans if last - first <= WINDOW), default=None)

@@ -264,7 +264,7 @@ class DecidingRuns(Struct):
     def _is_decided(self, rows: RowRange, results: Sequence[RunOutcome]) -> bool:
         """Return True if enough run history has been read to know which stage the monkey is at, and why."""
         last_stage = len(self.stages.steps) - 1
-        # Any other starting stage leads to a result between the results from these two.
+        # These two starting stages give the lower and upper bounds of the result.
         lowest, highest = StagePosition(0, 0, ""), StagePosition(last_stage, 0, "")
         if rows.to < rows.newer:
             before_gap = [result for result in results if result.seq <= rows.to]

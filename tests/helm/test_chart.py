@@ -408,7 +408,7 @@ def test_a_pod_gets_only_the_environment_that_it_uses(helm: Helm) -> None:
 
 def test_the_notes_name_faults_whose_permissions_are_as_good_as_cluster_admin(helm: Helm) -> None:
     monkeys = [{**MONKEY, "name": fault, "with": {"fault": fault}} for fault in ("scale-down", "pod-evict")]
-    warning = "the permissions of scale-down are equivalent to cluster-admin"
+    warning = "The permissions for scale-down are granted in all namespaces, which is equivalent to cluster-admin"
     assert warning not in helm.notes(config(monkeys=monkeys))
     everywhere = config(monkeys=monkeys, platforms={"kubernetes": {"context": "in-cluster", "namespaces": ["*"]}})
     assert warning in helm.notes(everywhere)

@@ -60,7 +60,7 @@ annotations:
 {{- end }}
 {{- end -}}
 
-{{/* Whether the watchdog makes the fleet key. */}}
+{{/* Whether the watchdog generates the fleet key. */}}
 {{- define "simian-army.makesKey" -}}
 {{- if not (or .Values.key.existingSecret .Values.key.value) -}}true{{- end -}}
 {{- end -}}

@@ -164,12 +164,12 @@ affinity:
 {{- end }}
 {{- end -}}
 
-{{/* The port on which others can read the metrics, as config opens it; empty for one that only the pod itself reaches. */}}
+{{/* The metrics port; empty unless other pods can reach it. */}}
 {{- define "simian-army.port" -}}
 {{- include "simian-army.openPort" (dig "observe" "listen" "" .Values.config) -}}
 {{- end -}}
 
-{{/* The same for the API that rollout tools call. */}}
+{{/* The port of the API that rollout tools call; empty unless other pods can reach it. */}}
 {{- define "simian-army.apiPort" -}}
 {{- include "simian-army.openPort" (dig "serve" "listen" "" .Values.config) -}}
 {{- end -}}
@@ -178,12 +178,12 @@ affinity:
 {{- if and . (not (regexMatch "^(127\\.|localhost|\\[::1\\])" .)) -}}{{- regexFind "[0-9]+$" . -}}{{- end -}}
 {{- end -}}
 
-{{/* Whether the chart tells a Prometheus to scrape the agents. */}}
+{{/* Whether the chart configures Prometheus to scrape the agents. */}}
 {{- define "simian-army.isScraped" -}}
 {{- if or .Values.monitoring.podMonitor.enabled .Values.monitoring.serviceMonitor.enabled -}}true{{- end -}}
 {{- end -}}
 
-{{/* The Secret from which config.observe.token comes, as name and key; empty if it comes from somewhere else. */}}
+{{/* The name and key of the Secret that holds config.observe.token; empty if the token is not in a Secret. */}}
 {{- define "simian-army.tokenSecret" -}}
 {{- $token := dig "observe" "token" "" .Values.config -}}
 {{- range .Values.env -}}

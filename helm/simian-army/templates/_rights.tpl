@@ -1,9 +1,9 @@
 {{/*
-The rights that `simian rbac` prints for the same configuration, from the same table (files/rights.json, which a test
+The permissions that `simian rbac` prints for the same configuration, from the same table (files/rights.json, which a test
 compares with the program's own). Each is a key "scope|group|resource|name|verb"; an empty scope is the whole cluster.
 */}}
 
-{{/* The namespaces that config names without patterns, as {"known": true, "names": [...]}; known is false with patterns. */}}
+{{/* The configured namespaces, as {"known": true, "names": [...]}. `known` is false if they are selected with wildcards. */}}
 {{- define "simian-army.exact" -}}
 {{- $patterns := dig "platforms" "kubernetes" "namespaces" (list "*") .Values.config -}}
 {{- $names := dict -}}{{- $barred := list -}}{{- $wild := false -}}
@@ -25,7 +25,7 @@ compares with the program's own). Each is a key "scope|group|resource|name|verb"
 {{- dict "known" (and $only (not $wild)) "names" (keys $names | sortAlpha) | toJson -}}
 {{- end -}}
 
-{{/* The faults that config's monkeys, and rights.faults, may inject on Kubernetes, as {"names": [...]}, and for each condition of $table.rules whether a conformity rule that config uses fulfils it. */}}
+{{/* The Kubernetes faults in config.monkeys and rights.faults, as {"names": [...]}. Each condition in $table.rules is also a key, which is true if a configured conformity rule needs it. */}}
 {{- define "simian-army.faults" -}}
 {{- $table := .Files.Get "files/rights.json" | fromJson -}}
 {{- $found := dict -}}

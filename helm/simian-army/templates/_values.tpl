@@ -45,7 +45,7 @@ and `undertaker` is the older name of `watchdog`.
 {{- end -}}
 {{- end -}}
 
-{{/* Releases of earlier charts keep their records in their own namespace: a fault may be held, and its record be there. */}}
+{{/* A release installed with an earlier chart keeps its records in the release namespace, because an active fault's record may be there. */}}
 {{- define "simian-army.recordsAtHome" -}}
 {{- $before := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-config" (include "simian-army.fullname" .)) -}}
 {{- if $before -}}

@@ -1,5 +1,5 @@
 {{- include "simian-army.values" . -}}
-{{- /* `helm test`: `simian check` with the agent's account and configuration, and a ledger of its own. */}}
+{{- /* `helm test`: `simian check` with the agent's account and configuration, and a separate ledger. */}}
 apiVersion: v1
 kind: Pod
 metadata:

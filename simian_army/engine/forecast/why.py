@@ -240,7 +240,7 @@ class WhyReport:
         return islice(self.ahead.upcoming(entry.name, self.context.clock.now()), FIRES) if self.ahead else iter(())
 
     def _mode_checks(self, entry: ConfiguredMonkey, target: Target, now: datetime) -> Sequence[Guard]:
-        if self.context.due_after.ever(entry.name):  # due groups are selected whatever the mode says
+        if self.context.due_after.ever(entry.name):  # due groups are selected regardless of the mode
             return ()
         if self.ahead and entry.name in self.ahead.after_rollouts:
             return ()

@@ -242,7 +242,7 @@ _LEAVER: tuple[Program, ...] = ("leaver",)
 _REPORT_VERBS = ("list", "create", "patch", "delete")
 
 TABLE: tuple[PermissionRow, ...] = (
-    # to find targets and marked objects, also those of faults that were configured before
+    # to find targets and marked objects, including those of faults from an earlier configuration
     PermissionRow(_BOTH, "around", "", ("pods",), ("list",)),
     PermissionRow(_BOTH, "cluster", "", ("nodes",), ("list",)),
     *(PermissionRow(_BOTH, "around", group, plurals, ("get", "list")) for group, plurals in _makers()),
@@ -279,12 +279,12 @@ TABLE: tuple[PermissionRow, ...] = (
     PermissionRow(_AGENT, "near", ARGO_ROLLOUT.group, ("rollouts", "rollouts/status"), ("patch",), when="rollback"),
     PermissionRow(_AGENT, "near", "", ("configmaps",), ("get",), when="references"),
     PermissionRow(_AGENT, "near", "apps", ("controllerrevisions",), ("list",), when="revisions"),
-    # to write findings as policy reports; it depends on the cluster which of the two kinds it serves
+    # to write findings as policy reports; a cluster may serve either kind
     *(
         PermissionRow(_AGENT, "near", kind.group, (kind.plural,), _REPORT_VERBS, when="reports")
         for kind in POLICY_REPORTS
     ),
-    # to run GameDay objects; the agent cannot change what they ask for
+    # to run GameDay objects; the agent cannot change their spec
     PermissionRow(_AGENT, "near", GAME_DAY.group, (GAME_DAY.plural,), ("get", "list"), when="gameDays"),
     PermissionRow(_AGENT, "near", GAME_DAY.group, (f"{GAME_DAY.plural}/status",), ("patch",), when="gameDays"),
     # for leader election, halts and the watchdog

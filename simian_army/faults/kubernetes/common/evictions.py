@@ -11,6 +11,7 @@ from simian_army.core.model import Evidence, Fault, Json, Target
 from simian_army.core.params import Param, read_params
 from simian_army.core.ports.kubernetes import KubernetesEvictPort
 from simian_army.core.targets import FINISHED, is_daemon
+from simian_army.core.text import counted
 from simian_army.faults.kubernetes.common.base import MomentaryFault
 from simian_army.faults.kubernetes.common.pods import pods_on_nodes
 
@@ -99,7 +100,7 @@ def count_groups(pods: Sequence[Target]) -> str:
     """Count these pods by workload, as text such as ``2 of shop/Deployment/web, 1 of shop/Deployment/cart``."""
     groups = sorted(Counter(pod.group for pod in pods).items())
     shown = ", ".join(f"{count} of {group}" for group, count in groups[:5])
-    return f"{shown} and {len(groups) - 5} more groups" if len(groups) > 5 else shown
+    return f"{shown} and {counted(len(groups) - 5, 'more group')}" if len(groups) > 5 else shown
 
 
 def grace_param(fault: Fault) -> int | None:
