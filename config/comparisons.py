@@ -47,9 +47,7 @@ class ComparisonSection(JudgeSection):
         ge=timedelta(0),
         description="How long metrics must be collected before the verdict can be `pass`.",
     )
-    last: Duration = Field(
-        default=timedelta(hours=1), description="Maximum age of the metric samples that are compared."
-    )
+    last: Duration = Field(default=timedelta(hours=1), description="How far back to look when comparing metrics.")
     timeout: Duration | None = Field(
         default=timedelta(seconds=8),
         gt=timedelta(0),
@@ -71,7 +69,7 @@ class ComparisonSection(JudgeSection):
         if self.last < shortest:
             yield (
                 "last",
-                f"{span(self.last)} is too short to cover `warm_up` and collect enough samples",
+                f"{span(self.last)} is too short to collect enough samples after `warm_up`",
                 f"use {span(shortest)} or more",
             )
         elif self.last > MOST_SAMPLES * every:

@@ -46,7 +46,7 @@ class Analysis(Section):
     @classmethod
     def _check_count(cls, value: tuple[Why, ...]) -> tuple[Why, ...]:
         if not 1 <= len(value) <= LEVELS:
-            raise ValueError(f"must list between 1 and {LEVELS} causes, but found {len(value)}")
+            raise ValueError(f"must list between 1 and {LEVELS} causes, not {len(value)}")
         return value
 
 

@@ -85,7 +85,7 @@ class StepSection(Section):
         wrong = []
         if self.fault and not self.target:
             wrong.append(
-                ("fault", "a step with a fault requires a target", "use a setting such as `target: pod shop/web-1`")
+                ("fault", "a step with a fault requires a target", "add one, such as `target: pod shop/web-1`")
             )
         if self.monkey:
             wrong_keys = [word for word in ONLY_FAULTS if word in self.model_fields_set]
@@ -109,7 +109,7 @@ class GameDay(Section):
     @classmethod
     def _check_count(cls, value: tuple[StepSection, ...]) -> tuple[StepSection, ...]:
         if not 1 <= len(value) <= MOST_STEPS:  # a limit on the field would count the valid steps only
-            raise ValueError(f"must list between 1 and {MOST_STEPS} steps, but found {len(value)}")
+            raise ValueError(f"must list between 1 and {MOST_STEPS} steps, not {len(value)}")
         return value
 
 

@@ -45,7 +45,7 @@ def definition() -> dict[str, Any]:
     # with this default, GitOps tools do not consider an object healthy before an agent has seen it
     status = {**_schema(Status), "default": {"observedGeneration": Status().observed_generation}}
     schema = {
-        "description": "A Simian Army game day. Its faults are confined to its namespace.",
+        "description": "A Simian Army game day. It injects faults only in its own namespace.",
         "type": "object",
         "required": ["spec"],
         "properties": {"spec": _schema(GameDaySpec), "status": status},

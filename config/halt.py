@@ -17,7 +17,7 @@ class HaltSection(Section):
     file: str = Field(
         default="simian.halt",
         min_length=1,
-        description="Path of the halt file, relative to the configuration file. Faults are halted while it exists.",
+        description="Faults are halted while this file exists. The path is relative to the configuration file.",
     )
     namespace: str = Field(
         default="",

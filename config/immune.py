@@ -109,13 +109,13 @@ class Immune(Section):
     hook: HookSection | None = Field(
         default=None,
         description=(
-            "Webhook for failed rollouts of workloads that have the label `simian-army/rollback: enabled`. "
+            "Webhook to call when a rollout fails and the workload has the label `simian-army/rollback: enabled`. "
             "If `rollback` is set, the webhook is called only for workloads deployed by a GitOps tool."
         ),
     )
     commit_annotations: Names = Field(
         default=("simian-army/commit", "configmanagement.gke.io/token", "org.opencontainers.image.revision"),
-        description="Pod template or workload annotations that hold the commit ID, in order of preference.",
+        description="Annotations (on the pod template or workload) that hold the commit ID, in order of preference.",
     )
 
     def probes(self, number: int) -> dict[str, SteadyStateSection]:

@@ -34,7 +34,7 @@ class JudgeMetric(Section):
         default=None,
         examples=['max(latency_seconds{pod=~"$members"})'],
         description=(
-            'For `prometheus`: a PromQL query, in which `pod=~"$members"` or similar selects the pods or instances. '
+            'For `prometheus`: a PromQL query that selects pods or instances with a matcher such as `pod=~"$members"`. '
             "Each series is compared separately."
         ),
     )
@@ -48,7 +48,7 @@ class JudgeMetric(Section):
         default={},
         examples=["{InstanceId: $members}"],
         description=(
-            "All CloudWatch dimensions of the metric. `$members` expands to the name of each pod or instance, and the "
+            "All dimensions of the CloudWatch metric. `$members` expands to the name of each pod or instance, and the "
             "results are averaged."
         ),
     )
@@ -92,7 +92,7 @@ class JudgeMetric(Section):
     )
     group: str = Field(
         default="",
-        description="Metrics with the same group name share one weight in the score. By default, each has its own.",
+        description="Metrics in the same group count as one in the score. By default, each metric counts separately.",
     )
     required: bool = Field(
         default=True,
@@ -130,7 +130,7 @@ class JudgeMetric(Section):
         elif not any(MEMBERS in value for value in self.dimensions.values()):
             yield (
                 "dimensions",
-                "one dimension must be set to $members, or the affected and control groups would read the same data",
+                "one dimension must be set to $members to distinguish the affected group from the control group",
                 "use a setting such as {InstanceId: $members}",
             )
 
@@ -170,7 +170,7 @@ class JudgeSection(ProbeSection):
     )
     pass_score: float = Field(default=95, gt=0, le=100, description="Minimum score, out of 100, for a `pass` verdict.")
     stop_score: float = Field(
-        default=75, ge=0, lt=100, description="A score below this value ends the fault with the verdict `fail`."
+        default=75, ge=0, lt=100, description="Below this score, the verdict is `fail` and the fault is stopped."
     )
 
     @property

@@ -56,7 +56,7 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
     if monkey.announce is None:
         return
     if monkey.on != "kubernetes":
-        why = f"`announce` is not supported on {monkey.on}, because opting out requires a Kubernetes annotation"
+        why = f"`announce` is not supported on {monkey.on}, because owners need a Kubernetes annotation to opt out"
         yield "announce", why, "remove `announce`, and use `simian plan --ical` to list upcoming runs"
     if monkey.schedule.after:
         why = "a run triggered by a rollout cannot be announced in advance"
@@ -77,11 +77,11 @@ class EachGroup(Section):
     """How often each workload or other group is targeted. ``mean`` and ``min`` must use the same unit."""
 
     mean: Annotated[WholeDays, BeforeValidator(_parse_days)] = Field(
-        description="Mean time between two faults in one group, in days or working days."
+        description="Mean time between faults for each workload or other group, in days or working days."
     )
     min: Annotated[WholeDays, BeforeValidator(_parse_days)] | None = Field(
         default=None,
-        description="Minimum time between two faults in one group, in the same unit as `mean`. Defaults to 1.",
+        description="Minimum time between faults for each group, in the same unit as `mean`. Defaults to 1.",
     )
 
     @model_validator(mode="after")
@@ -269,7 +269,7 @@ def _check_owners(value: Names) -> Names:
         hint = f"did you mean {known[kind]}?" if kind in known else suggest(word, OWNERS, SIMILARITY)
         if word.casefold() not in known and hint:
             raise ValueError(
-                f"{pattern!r} is not an owner kind: {hint}"
+                f"{pattern!r} is not a known owner kind; {hint}"
             )  # without a hint, assume an operator's custom kind
     return value
 

@@ -95,12 +95,12 @@ class Kubernetes(Section):
         ge=1,
         le=10_000,
         description=(
-            "Number of objects per page in list requests. If left at the default, metadata-only requests use 2000."
+            "Number of objects per page in list requests. By default, metadata-only requests fetch 2000 per page."
         ),
     )
     timeout: Duration = Field(default=timedelta(seconds=5), description="Request timeout.")
     exec: bool = Field(
-        default=False, description="Allow the faults `container-kill` and `exec` to run commands in containers."
+        default=False, description="Allow the `container-kill` and `exec` faults to run commands in containers."
     )
     search_configmaps: bool = Field(
         default=False,
@@ -243,7 +243,7 @@ class Aws(Section):
             )
         if len(self.accounts) > 1 and "{account}" not in self.role:
             raise ValueError(
-                "with multiple accounts, each needs its own role: set `role` to arn:aws:iam::{account}:role/NAME "
+                "each of the listed accounts needs its own role: set `role` to arn:aws:iam::{account}:role/NAME "
                 "({account} is filled in automatically)"
             )
         return self

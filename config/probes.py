@@ -241,7 +241,7 @@ class ProbeSection(Section):
             yield "", "the alert matchers are missing", "use a setting such as matchers: ['severity=\"page\"']"
         yield from self._check_login(kind)
         if self.always_firing and self.always_firing.names:
-            yield "always_firing", "this matcher must be the same for all targets", "remove the $ placeholders"
+            yield "always_firing", "this matcher cannot depend on the fault's target", "remove the $ placeholders"
 
     def _check_login(self, kind: str) -> Iterator[tuple[str, str, str]]:
         return login_mistakes(kind, self.url, self.bearer, self.headers, self.sigv4)
@@ -251,7 +251,7 @@ class ProbeSection(Section):
         if low is None and high is None:
             yield key, "no limit is set, so any value would pass", "set `min` or `max`"
         elif low is not None and high is not None and low > high:
-            yield "min", f"min ({low:g}) is greater than max ({high:g})", "set min below max"
+            yield "min", f"min ({low:g}) is greater than max ({high:g})", "lower `min` or raise `max`"
 
     def _used_by(self, key: str) -> str:
         """Describe which kinds of probe use a key."""

@@ -35,7 +35,7 @@ class ResilienceSection(Section):
         default=_DEFAULT.drain,
         ge=_SECOND,
         le=timedelta(seconds=50),
-        description="How long a deleted pod must keep serving requests to pass the shutdown test.",
+        description="In the shutdown test, how long a pod must keep serving requests after it is deleted.",
     )
     hang: Duration = Field(
         default=_DEFAULT.hang,
@@ -50,7 +50,7 @@ class ResilienceSection(Section):
         description="How long requests may continue to fail after a dependency becomes available again.",
     )
     external_hosts: Patterns = Field(
-        default=(), description="Hosts outside the cluster that may be tested as a workload's dependencies."
+        default=(), description="Hosts outside the cluster that may be included in dependency tests."
     )
     cluster_domain: str = Field(
         default=_DEFAULT.cluster_domain,

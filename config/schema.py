@@ -92,7 +92,7 @@ class Schedule(Section):
         ),
     )
     between: Window | None = Field(
-        default=None, description="Time of day during which runs may start, such as `09:00-16:00`."
+        default=None, description="Daily time window in which runs may start, such as `09:00-16:00`."
     )
     jitter: Duration = Field(default=timedelta(0), description="Delay each run by a random time, up to this limit.")
 
@@ -112,7 +112,7 @@ class Schedule(Section):
         given += ["manual"] if self.manual else []
         if len(given) != 1:
             raise ValueError(
-                "specify exactly one of `every`, `cron`, `mtbf`, `after` and `manual` "
+                "specify exactly one of `every`, `cron`, `mtbf`, `after` or `manual` "
                 f"(found {' and '.join(given) or 'none'})"
             )
         if self.every is not None and self.every < timedelta(seconds=1):
@@ -184,7 +184,7 @@ class MonkeyEntry(Section):
         default=None, description="Restrict this monkey's targets by namespace, zone, version or percentage."
     )
     approval: Approval | None = Field(
-        default=None, description="Wait for a person's approval before each fault. Kubernetes only."
+        default=None, description="Require manual approval before each fault. Kubernetes only."
     )
     announce: Duration | None = Field(
         default=None,
@@ -281,7 +281,7 @@ class LeaderSection(Section):
     duration: Duration | None = Field(
         default=None,
         le=LONGEST_LEASE,
-        description="Lease duration. Defaults to 15s, or longer if the `platforms` timeouts require it.",
+        description="Lease duration. Defaults to 15s, or longer if needed to cover the platforms' request timeouts.",
     )
     renew: Duration = Field(
         default=timedelta(seconds=2),
@@ -350,7 +350,7 @@ class Settings(Section):
         description="Named blackout windows, referenced by `safety.blackouts` and the label `simian-army/calendar`.",
     )
     halt: HaltSection = optional_section(
-        "Halt all faults with a file or ConfigMap, as an alternative to `simian halt`."
+        "Use a file or ConfigMap to halt all faults, as an alternative to `simian halt`."
     )
     leader: LeaderSection = optional_section("Leader election.")
     observe: Observe = optional_section("The agent's metrics and health endpoint.")

@@ -116,10 +116,10 @@ class SteadyStateSection(ProbeSection):
         if kind == "cloudwatch_metric":
             yield from self._check_limits(kind)
         if kind == "http" and self.within and self.within > LONGEST_PAGE:
-            yield "within", "must be at most 10s for an http probe", "use a setting such as within: 500ms"
+            yield "within", "must be at most 10s for an http probe", "use a setting such as `within: 500ms`"
         if self.rate == 1:
             yield (
                 "rate",
-                "a rate of 1 per second is too low, because detecting an outage takes 3 failed requests within 2 s",
+                "1 request per second is too few to detect an outage, which is defined as 3 failures within 2 s",
                 "use at least 2, or 0 to disable high-rate probing",
             )

@@ -203,7 +203,7 @@ class _Reader:
                 self._refuse(key, where, "a key must be a plain string", "quote strings that begin with { or [")
                 continue
             if not key.value.isprintable():
-                self._refuse(key, where, "a key must be a plain string", "remove the invisible character from the key")
+                self._refuse(key, where, "a key contains a non-printable character", "remove the character")
                 continue
             key.tag = "tag:yaml.org,2002:str"
             path = f"{where}.{key.value}" if where else str(key.value)

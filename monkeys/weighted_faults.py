@@ -54,7 +54,7 @@ def parse_fault_params(key: str, value: object) -> Json:
         ValueError: the value is not a mapping.
     """
     if not isinstance(value, Mapping):
-        raise ValueError(f"{key}: {value!r} is not a mapping of the fault's parameters")
+        raise ValueError(f"{key}: {value!r} is not a mapping of parameter names to values")
     return value
 
 

@@ -94,7 +94,7 @@ class BlackoutGuard(Value):
             reason = f"cannot determine whether {local} is in a blackout: {error}"
             return Verdict(self.name, allowed=False, reason=reason, final=final, fix=UNREADABLE)
         listed = " and ".join(f"[{window}]{_chosen_by(window, chosen)}" for window in windows)
-        return Verdict(self.name, allowed=True, reason=f"{local} is outside the blackouts {listed}")
+        return Verdict(self.name, allowed=True, reason=f"{local} is outside all blackout windows: {listed}")
 
     def _end(self, now: datetime, windows: Sequence[BlackoutWindow | NamedCalendar]) -> tuple[datetime | None, str]:
         """Return the end of the blackout, both as a datetime (None if unknown) and as text for messages.

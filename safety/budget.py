@@ -92,7 +92,7 @@ class BudgetGuard(Value):
             sum(attempt.open and attempt.kind == TEST_POD for attempt in scene.recent),
             "resilience.concurrent",
         )
-        has_room, words = running < self.tests, f"{counted(running, 'workload')} under test, and {key} is {self.tests}"
+        has_room, words = running < self.tests, f"{counted(running, 'test')} running; {key} allows {self.tests}"
         return Count(
             has_room, words, not has_room, Fix("setting", f"wait for a test to finish, or raise {key}", key), key
         )
@@ -279,7 +279,7 @@ class BudgetCounter(Value):
         }
         fullest = max(places, key=lambda place: len(faults[place]))
         unknown = sum(kind not in attempt.places for attempt in faults[fullest])
-        where = f" in {kind} {fullest}" + (f", {unknown} of them in an unknown {kind}" if unknown else "")
+        where = f" in {kind} {fullest}" + (f", counting {unknown} whose {kind} is unknown" if unknown else "")
         return self._count_open(name, where, faults[fullest], limit)
 
     def _count_share(self, name: str, percent: int, faults: Sequence[Attempt], where: Place, size: int) -> Count:
@@ -315,7 +315,7 @@ class BudgetCounter(Value):
         affected = health.wanted if scene.most_unavailable is None else scene.most_unavailable
         others, most = {attempt.target for attempt in faults} - {target.id}, health.wanted * percent // 100
         members = self._members(health.wanted, where)
-        text = f"at most {most} may be stopped at a time ({percent}% of {members}); this fault stops {affected}"
+        text = f"at most {most} of {members} may be stopped at a time ({percent}%); this fault stops {affected}"
         count = self._result(name, f"{text}, and {_others(len(others))} active", room=len(others) + affected <= most)
         fewer = Fix("other", f"configure the fault to stop at most {self._members(most, where)} at a time")
         fix = fewer if most else self._share_fix(name, percent, health.wanted)
@@ -346,7 +346,7 @@ class BudgetCounter(Value):
         target, needed = self.scene.fault.target, -(-100 // percent)
         if name == "max_percent" and _has_group(target):
             return more_members(target.group, plural(self._kind), size, needed)
-        return Fix("other", f"{name} requires at least {needed} {plural(self._kind)} to allow one fault")
+        return Fix("other", f"{name} allows no faults unless there are {needed} or more {plural(self._kind)}")
 
     def _count_stopped_members(self, percent: int) -> Iterator[Count]:
         """Check ``max_percent`` for each indirectly affected group, such as a workload with pods on a drained node."""
@@ -381,9 +381,9 @@ class BudgetCounter(Value):
         if size is None:
             yield Refusal(f"this fault stops {stopped} {noun} in {group}, but the group's size is unknown", fix)
         else:
-            open_faults = f", {_others(others)} active there" if others else ""
+            open_faults = f" while {_others(others)} active there" if others else ""
             stops = f"this fault stops {stopped} of {size} {noun} in {group}"
-            yield Refusal(f"{stops}{open_faults}, and the limit of {percent}% allows only {most}", fix)
+            yield Refusal(f"{stops}{open_faults}, but the {percent}% limit allows only {most}", fix)
 
     def _count_namespace_share(self, percent: int) -> Count:
         target, name = self.scene.fault.target, "max_percent_namespace"
@@ -399,7 +399,7 @@ class BudgetCounter(Value):
         faults, where = in_group(self.scene, self.spent), in_place(target)
         length = span(cooldown) if isinstance(cooldown, timedelta) else str(cooldown)
         if not faults:
-            text = f"there was no earlier fault {where}, and the cooldown is {length}"
+            text = f"there was no recent fault {where}, so the cooldown of {length} does not apply"
             return self._result("cooldown", text, room=True)
         last = max(attempt.at for attempt in faults)
         end = self.week.end_of_gap(last, cooldown)

@@ -10,7 +10,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.targets import is_harmed
 from simian_army.core.values import Value
 
-NOT_HALTED = Verdict("halt", allowed=True, reason="no halt is set")
+NOT_HALTED = Verdict("halt", allowed=True, reason="no halt is in effect")
 
 
 class HaltGuard(Value):

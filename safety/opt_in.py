@@ -173,8 +173,8 @@ def _find_objection(use: str, fault: str, target: Target) -> Verdict | None:
             fix = _ask_owner(f"remove {name} from", level.kind, level.name)
             if meant == CALENDAR:
                 reason = (
-                    f"{name}={maybe_quoted(value)} on {place} does not select a calendar; only the label {CALENDAR} "
-                    "does"
+                    f"{name}={maybe_quoted(value)} on {place} cannot be used to select a blackout calendar; "
+                    f"only the label {CALENDAR} is supported"
                 )
                 fix = Fix("other", f"use the label {CALENDAR} instead")
             return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
@@ -287,7 +287,7 @@ def _decision_verdict(decision: LevelConsent, place: tuple[str, str]) -> Verdict
 
 @lru_cache(maxsize=4096)
 def _opted_out(value: str, kind: str, name: str) -> Verdict:
-    explained = "" if value == "true" else " (any value other than false opts out)"
+    explained = "" if value == "true" else " (any value other than `false` counts as an opt-out)"
     reason = f"{OPT_OUT}={maybe_quoted(value)} on {_where(kind, name)}{explained}"
     return Verdict(GUARD, allowed=False, reason=reason, fix=_ask_owner(f"remove {OPT_OUT} from", kind, name))
 

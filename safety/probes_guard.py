@@ -14,8 +14,8 @@ from simian_army.safety.probes.probe import ConfiguredProbe, Prober, ProbeReques
 FIX = Fix("wait", "wait until the probe passes again")
 FIX_JUDGE = Fix(
     "other",
-    "if missing data should count as zero, add `missing: 0` to the judge's metric; "
-    "if the affected and control groups already differ, choose a comparable control group with judge.control",
+    "if missing data should count as zero, add `missing: 0` to the metric in judge.metrics; "
+    "if the affected and control groups differ before the fault, set judge.control to a comparable group",
 )
 
 CompareGroups: TypeAlias = Callable[[Fault, Sequence[Target]], str]

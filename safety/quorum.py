@@ -117,7 +117,7 @@ class _Group(Value):
     def fewer_at_once(self, count: int) -> Fix:
         """Suggest a fix for a fault that would stop too many pods or instances (``count``) at the same time."""
         if self.is_target or self.noun != "pods":
-            return Fix("other", f"configure the fault to stop fewer than {count} {self.noun} of {self.name} at a time")
+            return Fix("other", f"configure the fault to stop fewer than {count} {self.noun} at a time in {self.name}")
         return Fix(
             "other", f"spread the {self.noun} of {self.name} over more nodes: this fault stops {count} at the same time"
         )
@@ -194,7 +194,8 @@ class QuorumGuard(Value):
                 refusals.append(Refusal(spared, SPARED))
         for group, members in sorted(going.items()):
             refusals += self._check_group(scene, group, frozenset(members))
-        return self._verdict(f"every workload would still have enough ready replicas ({len(going)} affected)", refusals)
+        reason = f"every affected workload ({len(going)} in total) would still have enough ready replicas"
+        return self._verdict(reason, refusals)
 
     def _check_group(self, scene: Scene, group: str, members: frozenset[str]) -> list[Refusal]:
         health = (scene.group_health or {}).get(group)

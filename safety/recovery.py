@@ -45,11 +45,11 @@ class RecoveryGuard(Value):
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
             reason = (
-                f"not applicable: the failed runs awaiting analysis ({len(bad_runs)}) affected only other workloads"
+                f"not applicable: only other workloads have failed runs awaiting analysis ({len(bad_runs)} in total)"
             )
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))
-        next_step = "To allow faults again, check that the workload is healthy and record the cause"
+        next_step = "To allow faults again, check that the workload is healthy, then record the cause of the failure"
         reason = f"{_describe_runs(stopping)}. {next_step}"
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)
 
@@ -64,4 +64,4 @@ def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)
     run = f"run {attempt.run} ({fault}) failed"
-    return f"faults in {groups} have been blocked since {since}, because {run}: {stopped.outcome}"
+    return f"faults on {groups} have been blocked since {since}, because {run}: {stopped.outcome}"

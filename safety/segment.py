@@ -118,7 +118,7 @@ def _check_version(value: str | None, label: str, pattern: str) -> Verdict:
     segment = f"segment.version ({label}={pattern})"
     if value is None:
         return Verdict(
-            NAME, allowed=False, reason=f"the target has no label {label}, so it is not in {segment}", fix=FIX
+            NAME, allowed=False, reason=f"the target has no {label} label, so it is not in {segment}", fix=FIX
         )
     if fnmatchcase(value, pattern):
         return Verdict(NAME, allowed=True, reason=f"{label}={maybe_quoted(value)} is in {segment}")

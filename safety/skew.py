@@ -36,7 +36,7 @@ class SkewGuard(Value):
             return self._denied(platform, f"cannot check the clock skew: {why}", ANSWER)
         reading = identity.clock
         if reading.age > LONGEST_AGE:
-            reason = f"the clock of {identity.endpoint} was last read {_seconds(reading.age)} ago"
+            reason = f"the last clock reading from {identity.endpoint} was taken {_seconds(reading.age)} ago"
             return self._denied(platform, f"{reason}; the limit is {_seconds(LONGEST_AGE)}", ANSWER)
         if reading.doubt > self.limit:  # ``doubt`` is half the round-trip time
             took = f"{identity.endpoint} took {_seconds(2 * reading.doubt)} to respond"

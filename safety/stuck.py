@@ -16,7 +16,7 @@ from simian_army.safety.budget import in_group
 LISTED = 5
 """The maximum number of faults listed in a denial message. The rest appear as a count."""
 
-NONE_STUCK = Verdict("stuck", allowed=True, reason="there are no unresolved revert failures")
+NONE_STUCK = Verdict("stuck", allowed=True, reason="no fault is stuck after a failed revert")
 
 
 class StuckGuard(Value):
@@ -49,7 +49,7 @@ class StuckGuard(Value):
         same_group = [attempt for attempt in in_group(scene, stuck) if attempt not in same_kind]
         related = [*same_kind, *same_group]
         if not related:
-            reason = f"not applicable: the stuck faults involve other fault kinds and workloads: {_describe(stuck)}"
+            reason = f"not applicable: no stuck fault has the same kind or workload as this one: {_describe(stuck)}"
             return Verdict(self.name, allowed=True, reason=reason)
         return self._denied(_describe(related), related[0], final=False)
 

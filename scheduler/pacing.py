@@ -115,7 +115,7 @@ class Pacing(Value):
         shortest_mean = firing_days.mean_gap(1.0, pace.least)
         if shortest_mean > pace.mean * (1 + TOLERANCE):
             return (
-                f"`mean` is too short: with this schedule and `min`, each workload can get a fault "
+                f"`mean` is too short: given the schedule and the `min` setting, each workload can be targeted "
                 f"at most once every {shortest_mean:.3g} {days}"
             )
         return ""

@@ -103,7 +103,7 @@ def check_standby(target: Target) -> Problem | None:
     if waiting:  # --apply-immediately would also apply the pending changes, which may need a restart
         advice = (
             "enable Multi-AZ in the next maintenance window, because enabling it immediately would also apply the "
-            f"pending changes to {', '.join(waiting)}"
+            f"database's pending changes ({', '.join(waiting)})"
         )
         return Problem(f"{found}; {advice}", _command(target, modify, "--multi-az"))
     return Problem(f"{found}; enable Multi-AZ", _command(target, modify, "--multi-az --apply-immediately"))
@@ -127,7 +127,7 @@ class ExpectedInstance(Value):
         age = target.facts.get("ageDays")
         if not self.max_age or not isinstance(age, int) or age <= self.max_age:
             return None
-        found = f"the instance was launched {age} days ago and exceeds the maximum age of {self.max_age} days"
+        found = f"the instance is {age} days old, which exceeds the {self.max_age}-day limit"
         group = target.labels.get(MEMBER)
         if not group:
             return Problem(f"{found}; replace the instance")
@@ -217,7 +217,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         instance(
             "instance-age",
             "info",
-            "The instance is old, so launching a replacement has not been tested recently.",
+            "The instance was launched long ago, so there is no recent evidence that it can be replaced.",
             expected.check_age,
             facts=("ageDays",),
         ),
@@ -297,7 +297,7 @@ TEMPLATE_RULES = (
     _template(
         "template-targets",
         "warning",
-        "The template could select resources that did not opt in.",
+        "The template could select resources that have not opted in.",
         check_template_targets,
     ),
 )

@@ -28,7 +28,7 @@ def check_parameters(target: Target) -> Problem | None:
     if not waiting:
         return None
     return Problem(
-        f"pending parameter changes require a reboot of {', '.join(waiting)}, so a failover may apply them "
+        f"parameter changes on {', '.join(waiting)} are pending a reboot, and a failover may apply them "
         "unexpectedly; reboot at a convenient time, or roll back the changes"
     )
 

@@ -75,8 +75,8 @@ def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem
     own = all(0 < (budget.expected_pods or 0) <= replicas for budget in others)
     names = [budget.name for budget in others]
     return Problem(
-        f"the PodDisruptionBudgets {' and '.join(budget.name for budget in budgets)} select the same pods, so a drain "
-        "never completes (a pod with more than one budget cannot be evicted); delete all but one of the "
+        f"the PodDisruptionBudgets {' and '.join(budget.name for budget in budgets)} select the same pods, so these "
+        "pods cannot be evicted and node drains never complete; delete all but one of the "
         "budgets, or change spec.selector to exclude these pods",
         kubectl("delete poddisruptionbudget {} -n {}", names, target.scope) if own else "",
     )

@@ -18,7 +18,7 @@ def check_tasks(target: Target) -> Problem | None:
     if isinstance(most, int) and most < 200:  # this may be deliberate, to prevent two tasks from running at once
         return Problem(
             f"{found}; run at least 2 tasks if the application can run multiple copies "
-            "(maximumPercent is below 200, so the service may be limited to one task on purpose)"
+            "(a single task may be intentional: a maximumPercent below 200 prevents tasks from overlapping)"
         )
     cluster, _, name = target.name.partition("/")
     update = "ecs update-service --cluster {} --service {} --desired-count 2 --region {}"

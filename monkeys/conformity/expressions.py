@@ -39,7 +39,7 @@ LIMITS = {
     **dict.fromkeys(("find", "findAll"), "use matches()"),
     **dict.fromkeys(
         ("url", "isURL", "ip", "isIP", "cidr", "isCIDR", "semver", "isSemver"),
-        "the only supported Kubernetes CEL libraries are list and quantity",
+        "the only supported Kubernetes CEL libraries are `list` and `quantity`",
     ),
 }
 """Hints to show when a custom rule uses a CEL feature that works in admission policies but is not supported here."""

@@ -35,7 +35,7 @@ def check_last_fault(target: Target) -> Problem | None:
     for fault in history.faults if history else ():
         if fault.outcome == "bad" and fault.kind not in clean:
             return Problem(
-                f"the workload failed a test ({describe_fault(fault)}), and no {fault.kind} test has passed since; "
+                f"the workload failed a test ({describe_fault(fault)}), and has not passed a later {fault.kind} test; "
                 "fix the cause and inject the fault again",
                 simian("report {}", fault.run),
             )
@@ -101,7 +101,7 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         rule(
             "last-fault",
             "error",
-            "The workload failed a test and has not passed a test of the same kind since.",
+            "The workload failed a fault test and has not passed a later test of the same kind.",
             check_last_fault,
         ),
         rule(

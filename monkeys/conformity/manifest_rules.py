@@ -32,7 +32,7 @@ def check_replicas(target: Target) -> Problem | None:
         )
     return Problem(
         f"the workload has one pod, so any fault causes an outage; {advice.detail} or more if several pods can "
-        "run concurrently; to exempt a singleton such as a database, set the annotation "
+        "run concurrently. To exempt a singleton (such as a database) from this rule, set the annotation "
         f"{PREFIX}replicas: 'REASON, until YYYY-MM-DD'",
         advice.remedy,
         ("spec.replicas",),
@@ -144,8 +144,8 @@ RULES = (
     Rule(
         "liveness-probe",
         "warning",
-        "The liveness probe is the same as the readiness probe, so a slow dependency restarts all pods at the same "
-        "time.",
+        "The liveness probe is the same as the readiness probe, so all pods restart together when a dependency "
+        "is slow.",
         check_liveness,
         facts=(CONTAINERS, *ROLLOUT),
         kinds=ALL_WORKLOADS,

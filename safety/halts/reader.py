@@ -132,7 +132,7 @@ class HaltReader(Struct):
         with self._lock:
             hangs = state.under_way is not None and bool(state.trouble(reading.begun)[0])
             if self._closed or hangs:  # do not pile up threads on a hung source
-                reading.error = "the halt reader is closed" if self._closed else state.trouble(reading.begun)[0]
+                reading.error = "halt checks have been shut down" if self._closed else state.trouble(reading.begun)[0]
                 reading.done.set()
                 return reading
             if watched:
@@ -161,9 +161,9 @@ class HaltReader(Struct):
     def _unknown_halt(self, source: HaltSource, why: str, scopes: frozenset[str]) -> Halt:
         reason = f"{source.where} cannot be read, so faults are halted as a precaution: {why}"
         place = ", ".join(sorted(scopes)) if source.platform else ""
-        advice = "restore read access, so that halts can be checked"
+        advice = "restore read access so that Simian Army can check whether a halt is set"
         if not isinstance(source, BrokenSource):  # a placeholder has no command that could be run
-            advice += f". If a halt is set there and is no longer needed, lift it with `{source.command(place)}`"
+            advice += f". If there is a halt that is no longer needed, lift it with `{source.command(place)}`"
         return Halt("nobody", reason, self.clock.now(), source.name, place, advice, doubt=True)
 
 

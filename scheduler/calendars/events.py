@@ -199,7 +199,9 @@ def _check(calendar: Any, now: datetime) -> None:
         for rule in _as_list(event.get("RRULE")):
             _check_rule(rule, event["DTSTART"].dt)
     if sum(_count_repetitions(event, now) for event in events) > MAX_REPETITIONS:
-        raise ValueError("recurring events have too many occurrences: use a later DTSTART, or repeat at most daily")
+        raise ValueError(
+            "recurring events have too many occurrences: use a later DTSTART, or repeat them no more than once a day"
+        )
 
 
 def _check_event(event: Any) -> None:
@@ -245,7 +247,7 @@ def _check_rule(rule: Any, start: date) -> None:
     late_start = start.replace(year=9500 + (start.year - 9500) % 400)
     clock = late_start.time() if isinstance(late_start, datetime) else time()
     if next(iter(rrulestr(endless.to_ical().decode(), dtstart=datetime.combine(late_start, clock))), None) is None:
-        raise ValueError("an event's recurrence rule matches no date")
+        raise ValueError("an event's recurrence rule produces no occurrences")
 
 
 def _has_zone(moment: date) -> bool:

@@ -68,14 +68,14 @@ def _doubt(context: Context) -> str:
     except SimianError as error:
         return f"cannot determine whether an agent uses this ledger: {error}"
     if leader is None and (namespace := context.loaded.settings.halt.namespace):
-        return f"no agent uses this ledger, and none was found in namespace {namespace}."
+        return f"no agent uses this ledger, and no agent was found in namespace {namespace}."
     if leader is None:
         return (
             "no agent uses this ledger. If your agent runs in a cluster, set `halt.namespace` to its namespace "
             "and retry."
         )
     if leader.config is None:
-        return f"the leader {leader.name} may be using a different ledger. If so, run this command on its host."
+        return f"the agent {leader.name} may be using a different ledger. If so, run this command on that agent's host."
     return ""
 
 

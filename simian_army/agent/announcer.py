@@ -160,7 +160,7 @@ class Announcer(Struct):
         for forecast in Simulation.of(context, announcing, now).fires(coming):
             if (forecast.entry, forecast.at) == (name, at):
                 return forecast
-        raise PlatformError("cannot predict this run's targets: there are too many earlier runs to simulate")
+        raise PlatformError("cannot predict this run's targets: too many other runs are scheduled before it")
 
     def _tell(self, run: Run, faults: Iterable[Fault]) -> Sequence[str]:
         """Send one notification to each owner affected by these faults. Return any delivery errors."""

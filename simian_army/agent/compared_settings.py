@@ -52,7 +52,9 @@ class ComparedSettings(Value):
             raise other_settings(f"the agent is using {self.file}", different)
 
 
-def other_settings(agent: str, different: Sequence[str], advice: str = "use the agent's file") -> UsageError:
+def other_settings(
+    agent: str, different: Sequence[str], advice: str = "use the agent's configuration file"
+) -> UsageError:
     """Return the error for a run that is refused because the command's settings differ from the agent's.
 
     ``agent`` is the first sentence of the message, such as "the agent NAME is using FILE".

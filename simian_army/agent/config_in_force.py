@@ -57,7 +57,7 @@ def publish_config(fleet: FleetAccess, settings: ComparedSettings, *, by_command
 
 def publish_refusal(fleet: FleetAccess, error: SimianError) -> None:
     """Log why a changed configuration file was rejected, and publish the reason for ``simian status``."""
-    warn("rejected the changed configuration; the previous one stays active", why=str(error))
+    warn("rejected the new configuration; the previous configuration remains in effect", why=str(error))
     _publish(fleet, ConfigData(refused=str(error)))
 
 
@@ -108,7 +108,10 @@ class ConfigInForce(Value):
         if self.is_this_file:
             return f"the agent has been using this file {since}"
         if self.different:
-            return f"the agent has been using {self.file} {since}; your file differs in {join_first(self.different, 4)}"
+            return (
+                f"the agent has been using {self.file} {since}; "
+                f"your file has different settings for {join_first(self.different, 4)}"
+            )
         return f"the agent has been using {self.file} {since}; your file has equivalent settings"
 
 

@@ -28,7 +28,7 @@ def for_one_fault(entry: ConfiguredMonkey, fault: str, kinds: Mapping[str, Fault
     if fault not in faults:
         available = f"available faults: {', '.join(faults)}" if faults else "this monkey is read-only"
         hint = suggest(fault, dict.fromkeys(faults)) or available
-        raise UsageError(f"monkey {entry.name} has no fault {fault}; {hint}")
+        raise UsageError(f"monkey {entry.name} is not configured to inject {fault}; {hint}")
     target_kinds = FaultOptions.of(kinds[fault]).target_kinds
     selectors = tuple(selector for selector in entry.selectors if selector.kind in target_kinds)
     return replace(entry, monkey=SingleFaultMonkey(entry.monkey, fault), selectors=selectors)

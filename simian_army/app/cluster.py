@@ -46,7 +46,7 @@ def cluster_settings(loaded: LoadedConfig, url: str = "", home: str | None = Non
     settings = loaded.settings
     kubernetes = settings.platforms.kubernetes
     if kubernetes is None:
-        raise UsageError("the configuration has no cluster: add platforms.kubernetes")
+        raise UsageError("no cluster is configured: add platforms.kubernetes")
     return ClusterSettings(
         context=kubernetes.context,
         url=url,

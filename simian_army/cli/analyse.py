@@ -37,7 +37,7 @@ def analyse(
     template: Annotated[bool, typer.Option("--template", help="Print a template for --file.")] = False,
     done: Annotated[
         list[int] | None,
-        typer.Option("--done", metavar="NUMBER", help="Mark this remedy as done. Repeatable."),
+        typer.Option("--done", metavar="NUMBER", help="Mark the remedy with this number as done. Repeatable."),
     ] = None,
     reason: Reason = "",
     config: ConfigFile = DEFAULT_CONFIG,
@@ -79,18 +79,18 @@ def _record_analysis(context: Context, run: Run, whys: Sequence[Mapping[str, str
         other = still_stopped.get(group)
         output.say(f"  {group} {f'is still blocked by run {other}' if other else 'is eligible for faults again'}")
     if not groups:
-        output.say("  no workload was blocked because of this run")
+        output.say("  there are no workloads to unblock for this run")
     _print_remedies(context, run)
 
 
 def _close_remedies(context: Context, run: Run, numbers: Sequence[int], reason: str, *, as_json: bool) -> None:
     causes = {cause.number: cause for cause in causes_in(context.ledger.query(run=run.id))}
     if not causes:
-        raise UsageError(f"run {run.id} has no remedies yet: record them with `{simian('analyse {}', run.id)}`")
+        raise UsageError(f"run {run.id} has not been analysed yet: run `{simian('analyse {}', run.id)}`")
     if wrong := [number for number in numbers if number not in causes]:
         listed = "; ".join(f"{number}. {one_line(cause.remedy, SHOWN)}" for number, cause in causes.items())
         raise UsageError(
-            f"run {run.id} has no remedy numbered {wrong[0]}, so none was marked as done. Its remedies are: {listed}"
+            f"run {run.id} has no remedy number {wrong[0]}, so nothing was marked as done. Choose from: {listed}"
         )
     closing = [cause for number, cause in causes.items() if number in numbers and not cause.done]
     events = context.ledger.append(*(done_event(context.event_factory, run, cause, reason) for cause in closing))
@@ -144,7 +144,7 @@ def _ask(context: Context, run: str) -> list[dict[str, str]]:
     causes: list[list[str]] = []
     try:
         while len(causes) < LEVELS and (
-            why := _answer(f"Cause {len(causes) + 1} of up to {LEVELS}", optional=bool(causes))
+            why := _answer(f"Cause {len(causes) + 1} (enter up to {LEVELS} causes)", optional=bool(causes))
         ):
             causes.append([why])
             for field in ("remedy", "owner"):

@@ -74,7 +74,10 @@ def audit(
         typer.Option(
             "--target",
             metavar="NAME",
-            help="Filter by target, even a deleted one: deployment/web (with its pods), shop/web, pod/web-1 or an ID.",
+            help=(
+                "Filter by target, such as deployment/web (including its pods), shop/web, pod/web-1 or an ID. "
+                "Also matches deleted targets."
+            ),
         ),
     ] = "",
     namespace: Namespace = None,

@@ -17,8 +17,8 @@ from simian_army.core.text import suggest
 GROUPS: Mapping[str, Mapping[str, str]] = {
     "Get started": {
         "demo": "Inject a few faults into a small simulated cluster.",
-        "sandbox": "Start a simulated cluster and the console, for practice.",
-        "init": "Write a commented configuration file and a fleet key.",
+        "sandbox": "Try out the web console on a simulated cluster.",
+        "init": "Create a starter configuration file and a fleet key for signing.",
         "check": "Check configuration, connections and permissions.",
         "rbac": "Print the Kubernetes permissions that this configuration needs.",
         "iam": "Print the AWS IAM policy that this configuration needs.",
@@ -45,10 +45,10 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "day": "Pause, continue, stop or watch a running game day.",
     },
     "Stop and recover": {
-        "console": "Open the web console, to view and stop active faults.",
+        "console": "Open the web console to view and stop active faults.",
         "halt": "Stop everything: revert all faults and block new ones.",
         "resume": "Lift the halt.",
-        "revert": "Revert the active faults of one run or of all runs.",
+        "revert": "Revert all active faults, or only those from one run.",
         "analyse": "Record why a run failed, and allow faults on its workload again.",
         "leave": "Stop the fleet and remove its objects from the cluster.",
     },

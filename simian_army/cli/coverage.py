@@ -40,7 +40,7 @@ def coverage(
         typer.Option(
             "--fail-under",
             metavar="PERCENT",
-            help="Exit with code 1 if less than this percentage of opted-in workloads have an up-to-date result.",
+            help="Exit with code 1 if the share of opted-in workloads with an up-to-date result is below PERCENT.",
         ),
     ] = None,
     file: Annotated[
@@ -125,7 +125,7 @@ def read_fleet(config: Path) -> Coverage:
     except NoLedger:
         raise
     except LedgerError as error:
-        raise LedgerError(f"coverage needs the fleet's ledger, which is not reachable: {error}") from error
+        raise LedgerError(f"cannot report coverage because the fleet's ledger is unreachable: {error}") from error
 
 
 def _expect_agents_ledger(context: Context) -> None:

@@ -43,7 +43,7 @@ def day(
             "--step",
             metavar="STEP",
             min=1,
-            help="Reject the command unless it applies to this step number. Ignored by stop and watch.",
+            help="Run the command only if it applies to this step number. Has no effect on `stop` or `watch`.",
         ),
     ] = None,
     reason: Reason = "",

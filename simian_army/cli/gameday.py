@@ -43,7 +43,7 @@ from simian_army.scheduler.windows import parse_duration
 
 WAIT_HELP = (
     "How long to wait for an operator at `pause: ask` or after a halt. Defaults to 1h in a terminal and 0s otherwise. "
-    "With 0s, a halt ends the game day, and a game day that uses `pause: ask` is rejected."
+    "With 0s, `pause: ask` is not allowed, and a halt ends the game day."
 )
 
 

@@ -31,7 +31,7 @@ def iam(
         typer.Option(
             "--for",
             metavar="NAME",
-            help="The IAM identity: agent, role or scheduler-role. Defaults to the one that injects faults.",
+            help="Whose policy to print: agent, role or scheduler-role. Defaults to the identity that injects faults.",
         ),
     ] = "",
     fault: Annotated[

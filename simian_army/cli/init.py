@@ -72,7 +72,7 @@ def init(
         typer.Option(
             "--copy-in",
             metavar="NAMESPACE",
-            help="Keep a backup of the Secret in this namespace. If a backup exists, reuse its key.",
+            help="Back up the fleet key to a Secret in this namespace. If a backup exists, reuse that key.",
         ),
     ] = "",
 ) -> None:
@@ -98,7 +98,7 @@ def init(
         for file in (config, key):  # a leftover file would make the next attempt fail
             if file.is_file():
                 file.unlink()
-        raise UsageError(f"{config} and {key} cannot be written: {error.strerror}; neither was created") from error
+        raise UsageError(f"cannot write {config} and {key}: {error.strerror}; neither was created") from error
     say(f"wrote {config} and {key} (mode 0600)")
     say(f"Next, set `platforms.kubernetes.context` in {config} to a name from `kubectl config get-contexts`. Then:")
     command(simian("check"))

@@ -87,7 +87,7 @@ def judge(
         ),
     ] = "Average",
     last: Annotated[
-        str, typer.Option("--last", metavar="TIME", help="The period to compare. Both releases need data for it.")
+        str, typer.Option("--last", metavar="TIME", help="The period to compare; both releases must have data.")
     ] = "1h",
     every: Annotated[str, typer.Option("--every", metavar="TIME", help="The interval between samples.")] = "1m",
     allow: Annotated[
@@ -117,7 +117,7 @@ def judge(
         typer.Option(
             "--header",
             metavar="'NAME: VALUE'",
-            help="A header for --prometheus, such as a Mimir tenant ID. Repeatable.",
+            help="An HTTP header to send to Prometheus, for example to select a Mimir tenant. Repeatable.",
         ),
     ] = None,
     sigv4: Annotated[
@@ -143,7 +143,7 @@ def judge(
         typer.Option(
             "--release",
             metavar="NAME",
-            help="The new release's name in the history. Use this if NEW is a generic name, such as canary.",
+            help="The new release's name in the --history file. Use this if NEW is a generic name, such as canary.",
         ),
     ] = None,
     previous: Annotated[
@@ -195,7 +195,7 @@ def judge(
     compared = _judge_as_kayenta(measured, allowed, fatal) if kayenta else compare(measured, allowed, _fatal(fatal))
     if store:
         compared = add_to_history(compared, store, naming, SystemClock().now())
-    more = f"a longer period than --last {last}" if query or cloudwatch else "files that cover a longer period"
+    more = f"a longer period (--last is {last})" if query or cloudwatch else "files that cover a longer period"
     return answer(compared, report, more, as_json=as_json)
 
 
@@ -327,7 +327,7 @@ def _with_missing(measured: Measured, texts: Sequence[str]) -> Measured:
     named = [text if "=" in text else f"={text}" for text in texts]
     if len({*measured.queries.values()} or measured.affected) > 1 and any(text.startswith("=") for text in named):
         name = next(iter(measured.queries.values()), next(iter(measured.affected)))
-        raise UsageError(f"--missing requires a metric name when several metrics are compared, for example {name}=0")
+        raise UsageError(f"when comparing several metrics, specify which one --missing applies to, as in {name}=0")
     return measured.without_gaps(_by_metric("--missing", named, measured, _parse_missing))
 
 
@@ -343,6 +343,6 @@ def _judge_as_kayenta(measured: Measured, allowed: Mapping[str, Allowance], fata
         raise UsageError("--fatal and --kayenta cannot be combined: omit one of them")
     for name, allowance in allowed.items():
         if not allowance.percent:
-            why = f"Kayenta supports only percentages, but the tolerance for {name} is {allowance}"
-            raise UsageError(f"--allow: {why}; use an option such as --allow {name}=10%, or omit --kayenta")
+            why = f"Kayenta supports only percentages, but the allowed change for {name} is {allowance}"
+            raise UsageError(f"--allow: {why}; use a percentage, such as --allow {name}=10%, or omit --kayenta")
     return compare_as_kayenta(measured, allowed)

@@ -46,7 +46,7 @@ def once(
     target: Annotated[
         str | None,
         typer.Option(
-            "--target", metavar="NAME", help="Use only this target: deployment/web, pod/web-1, shop/web or an ID."
+            "--target", metavar="NAME", help="The target to use, such as deployment/web, pod/web-1, shop/web or an ID."
         ),
     ] = None,
     namespace: Namespace = None,

@@ -158,7 +158,7 @@ def _print(upcoming: UpcomingRuns) -> None:
         print_how_to_include(0)
     if any(run.faults for run in upcoming.runs):
         output.say(
-            "Targets may differ if pods are replaced before a run. "
+            "The actual targets may differ if pods are replaced before a run. "
             "Runs marked (estimate) are less certain, for example because an earlier fault replaces pods."
         )
     if not upcoming.is_complete:
@@ -204,7 +204,7 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
     _print_warnings(useful)
     if len(useful) > SHOWN:
         until = output.local(useful[-1].at, upcoming.zone)
-        output.say(f"  and {len(useful) - SHOWN} more, until {until}; use --json to see them all")
+        output.say(f"  and {len(useful) - SHOWN} more (the last on {until}); use --json to see them all")
     if useless := [run for run in runs if not (run.faults or run.reports_only)]:
         guards = ", ".join(row["guard"] for row in refusals(useless))
         reasons = f"denied by {guards}" if guards else "for the reasons below"
@@ -246,7 +246,7 @@ def _print_eligible(run: Forecast, selects: str, monkey: str, explained: dict[st
     reasons = [f"  {row.count} not eligible, {row.guard}: {row.reason}" for row in run.candidates.reasons()]
     same = explained.setdefault("\n".join(reasons), monkey)
     if reasons and same != monkey:
-        reasons = [f"  {found - eligible} not eligible, for the same reasons as listed for {same}"]
+        reasons = [f"  {found - eligible} not eligible, for the reasons listed above under {same}"]
     for line in reasons:
         output.say(line)
 
@@ -257,7 +257,7 @@ def _print_denials(runs: Sequence[Forecast], *, halted: bool) -> None:
     If the fleet is ``halted``, the halt is not explained again, because the plan already starts with that explanation.
     """
     for row in refusals(runs, by_key=True):
-        denied = f"{row['guard']} denies faults in {row['runs']} of {output.count(len(runs), 'run')}"
+        denied = f"the {row['guard']} check denies faults in {row['runs']} of {output.count(len(runs), 'run')}"
         if halted and row["guard"] == "halt":
             output.say(f"  {denied}, see above", "cyan")
             continue
@@ -396,7 +396,7 @@ def _calendar_event(upcoming: UpcomingRuns, run: Forecast) -> Event:
     event.add("dtstamp", upcoming.start)
     event.add("dtstart", run.at)
     event.add("dtend", run.at + max([SHORTEST, *(each.fault.hold for each in run.faults)]))
-    dry_run, label = ("dry run, nothing is changed; ", "[dry run] ") if run.run.dry_run else ("", "")
+    dry_run, label = ("dry run (nothing will be changed): ", "[dry run] ") if run.run.dry_run else ("", "")
     event.add("summary", f"{label}{run.entry}: {'report only' if run.reports_only else _summary(faults)}")
     event.add("description", f"{dry_run}{'; '.join(faults) or 'report only'}. This is a forecast, {ASSUMPTION}.")
     event.add("status", "CONFIRMED" if run.exact and not upcoming.halt else "TENTATIVE")

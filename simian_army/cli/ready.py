@@ -53,7 +53,7 @@ def ready(
     *,
     namespace: Namespace = None,
     wait: Annotated[
-        str, typer.Option("--wait", metavar="TIME", help="How long to wait for all workloads to be ready, such as 10m.")
+        str, typer.Option("--wait", metavar="TIME", help="Time to wait (such as 10m) for all workloads to be ready.")
     ] = "0s",
     allow_new: Annotated[
         bool,

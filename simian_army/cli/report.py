@@ -27,7 +27,7 @@ def report(
         typer.Option(
             "--since",
             metavar="TIME",
-            help="Summarise all workloads and unfinished remedies over a period (90d) or since an ISO 8601 timestamp.",
+            help="Summarise all workloads and pending fixes. TIME is a duration, such as 90d, or an ISO 8601 time.",
         ),
     ] = "",
     form: Annotated[
@@ -35,14 +35,13 @@ def report(
         typer.Option(
             "--format",
             help=(
-                "The output format. "
-                "By default, it is inferred from the output file's extension, falling back to Markdown."
+                "The output format. Defaults to Markdown, unless the output file's extension implies another format."
             ),
         ),
     ] = None,
     file: Annotated[
         Path | None,
-        typer.Option("-o", "--output", metavar="FILE", help="Write to this file: .md, .json, .xml (JUnit) or .html."),
+        typer.Option("-o", "--output", metavar="FILE", help="Write to a .md, .json, .xml (JUnit) or .html file."),
     ] = None,
     config: ConfigFile = DEFAULT_CONFIG,
 ) -> int:

@@ -59,8 +59,8 @@ def revert(
         bool,
         typer.Option(
             "--force",
-            help="Close the run's stuck faults without reverting them, and print the changes left on the targets. "
-            "If no fault is stuck, close all of the run's active faults. Requires --reason.",
+            help="Close the run's stuck faults: record them as ended without reverting them, and print the changes "
+            "that remain. If none is stuck, close all of the run's active faults. Requires --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,
@@ -102,7 +102,7 @@ def _revert_fleets(paths: Sequence[Path], options: _Options) -> int:
 
     code = for_each_fleet(paths, revert_fleet, "revert not confirmed", as_json=options.as_json)
     if len(without_run) == len(config_files(paths)):
-        raise UsageError(f"run {options.run} has no active fault in any of these fleets")
+        raise UsageError(f"run {options.run} has no active fault in any of the specified fleets")
     return code
 
 
@@ -137,7 +137,8 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
         return FleetResult(f"{output.count(held, 'fault')} not reverted yet: see `{simian('status')}`", 1)
     if unreadable:
         return FleetResult(
-            "all faults in the ledger are reverted, but others may still be active: fix the reported errors and retry",
+            "all faults recorded in the ledger are reverted, but faults missing from it may still be active; "
+            "fix the reported errors and retry",
             1,
         )
     faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none were active"
@@ -208,7 +209,7 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
     for problem in found.unwritten:
         output.note(problem)
     if found.doubts:
-        left = f"{output.count(len(found.left), 'fault')} not reverted yet, and others" if found.left else "some faults"
+        left = f"{output.count(len(found.left), 'fault')} not reverted yet; others" if found.left else "some faults"
         return FleetResult(f"{left} may still be active: see the {output.count(len(found.doubts), 'warning')} above", 1)
     if found.left:
         return FleetResult(f"{output.count(len(found.left), 'fault')} not reverted yet", 1)

@@ -320,11 +320,12 @@ def _print_watchdog_errors(faults: Sequence[KnownFault]) -> None:
     """Print why the watchdog cannot revert these faults, with a repair command unless one was already printed."""
     for fault in faults[:MOST_OVERDUE]:
         error = one_line(fault.watchdog_error, 500)
-        section("overdue", [f"{fault.kind} on {fault.place}: the watchdog's revert failed: {error}"], "red")
+        section("overdue", [f"{fault.kind} on {fault.place}: the watchdog could not revert it: {error}"], "red")
         if fault.phase != Phase.STUCK:
             _print_repair(*fault.repair(fault.failure))
     if len(faults) > MOST_OVERDUE:
-        section("overdue", [f"{len(faults) - MOST_OVERDUE} more not shown; use --json to list all errors"], "red")
+        more = output.count(len(faults) - MOST_OVERDUE, "more error")
+        section("overdue", [f"and {more}; use --json to see them all"], "red")
 
 
 def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]]:

@@ -23,7 +23,7 @@ def suggest(
     namespace: Namespace = None,
     file: Annotated[
         Path | None,
-        typer.Option("-o", "--output", metavar="FILE", help="Write to this new file instead of the terminal."),
+        typer.Option("-o", "--output", metavar="FILE", help="Write to FILE instead of stdout. FILE must not exist."),
     ] = None,
     config: ConfigFile = DEFAULT_CONFIG,
 ) -> None:

@@ -153,7 +153,7 @@ def _print_announced(announced: Sequence[Announcement], target: Target, zone: tz
     for run in announced:
         for workload in run.workloads:
             if workload.place == group_or_id(target):
-                output.say(f"Announced: {run.kind} by the monkey {run.entry}, planned for {output.local(run.at, zone)}")
+                output.say(f"Announced: monkey {run.entry} plans to inject {run.kind} at {output.local(run.at, zone)}")
                 output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", 2)
 
 

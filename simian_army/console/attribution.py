@@ -220,7 +220,7 @@ def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) ->
     for fault in faults:
         about, is_near = f"{fault.what} (run {fault.intent.run})", fault.distance(moment) <= MARGIN
         if fault.way and is_near:
-            yield f"{about} was about to be injected, but the ledger does not show whether that happened"
+            yield f"{about} may have been injected: the ledger records the attempt but not its outcome"
         elif fault.way and fault.has_lasting_harm and fault.intent.at < moment:
             yield f"{about} affected this target earlier, and no recovery has been recorded since"
         elif fault.way and fault.may_have_lasted:

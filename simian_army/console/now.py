@@ -129,7 +129,7 @@ def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> A
         return Answer("Fault active.", f"{what}, {_until(context, runs)}.{by}", "failed", doubts)
     if doubts:
         return Answer("Unknown.", "The ledger shows no active faults but may be incomplete.", "inconclusive", doubts)
-    return Answer("No active faults.", "Checked the ledger and the watchdog's records.")
+    return Answer("No active faults.", "This is based on the ledger and the watchdog's records.")
 
 
 def _with_halts(line: Answer, around: FleetState) -> Answer:

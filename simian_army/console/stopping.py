@@ -120,8 +120,8 @@ def _stop_everything(visit: Visit) -> Answer:
         lines.append(f"The halt is stored in {halt_file(loaded).where}, so it only affects agents that read that file.")
     elif not leader and not error:
         lines.append(
-            "No agent uses this ledger. If your agent runs in a cluster, it has not been halted. Halt it from its own "
-            "console."
+            "No agent uses this ledger. If your agent runs in a cluster, it has not been halted: use that agent's "
+            "console to halt it."
         )
     return Answer("Halted:", f"new faults are blocked. {result}", answer.status, lines)
 
@@ -146,8 +146,8 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
         rest = revert_without_ledger(loaded, run, reverted_by(visit.actor, reason), done.append)
         ended = [f"{each.orphan.fault.target}: reverted. Verified: {each.proof.detail}" for each in done]
         note = (
-            f"The ledger is unavailable ({error}), so the watchdog's records and the targets' marks "
-            "(annotations or tags) were used to find active faults."
+            f"The ledger is unavailable ({error}), so the console looked for active faults in the watchdog's records "
+            "and in the targets' annotations or tags."
         )
         return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
 

@@ -225,7 +225,10 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
             return Prospect(
                 None,
                 error=str(error),
-                unknown_name=f"no fault was found on {name} around that time, but the name could not be verified.",
+                unknown_name=(
+                    f"no fault was found on {name} around that time, but the console cannot confirm that this target "
+                    "exists."
+                ),
             )
 
 

@@ -82,7 +82,7 @@ class HttpClient:
             manager = _pool_manager(proxy, maxsize=connections, ssl_context=tls)
             self._pool = manager.connection_from_host(_bracketed(parts), parts.port, parts.scheme)
         except ValueError:  # its text would quote the URL
-            raise HttpError("the URL or the proxy URL is invalid", "other", sent=False) from None
+            raise HttpError("the server URL or the proxy URL is invalid", "other", sent=False) from None
         self._pool.ConnectionCls = _TlsConnection if self._pool.scheme == "https" else _Connection
         self._prefix = f"http://{_host(parts)}" if proxy and not tls else ""  # a proxy needs the whole URL
 

@@ -111,7 +111,7 @@ class Outbox(Struct):
             try:
                 self.spool.add(*self._waiting)
             except LedgerError as error:
-                _warn("events could not be spooled and are buffered in memory only", error)
+                _warn("cannot write events to the spool file, so they are buffered only in memory", error)
                 return
             self._waiting = []
 
@@ -121,7 +121,7 @@ class Outbox(Struct):
         try:
             return self.spool.read()
         except LedgerError as error:
-            _warn("the spooled events cannot be read", error)
+            _warn("cannot read the events queued on disk for the ledger", error)
             return (), 0
 
     def _drop_from_spool(self, size: int) -> None:

@@ -281,7 +281,7 @@ class PodWatch(Struct):
         try:
             found = self.sources[target.platform]().callers([target] if target.kind == "service" else pods)
         except Exception as error:  # noqa: BLE001 - otherwise every tick would list all workloads again
-            found = Callers(gaps=(f"callers: the search for client workloads failed with {type(error).__name__}",))
+            found = Callers(gaps=(f"callers: cannot look up the target's clients ({type(error).__name__})",))
         # Tenants can read a GameDay object's result, so it must not name workloads outside their namespace.
         groups = {group for group in found.groups - watched.groups if only_in in ("", group.partition("/")[0])}
         self._follow(watched, groups)

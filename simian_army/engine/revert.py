@@ -133,7 +133,7 @@ class OpenFault(Struct):
         """
         if self.unchecked_since is None or now - self.unchecked_since < MAX_UNCHECKED:
             return NO_REASON
-        text = f"the target's opt-in could not be checked for {MAX_UNCHECKED:g} s: {self.problem or 'no response yet'}"
+        text = f"could not confirm the target's opt-in within {MAX_UNCHECKED:g} s: {self.problem or 'no response yet'}"
         return Reason(Code.CONSENT_UNCHECKED, text)
 
 
@@ -203,7 +203,8 @@ def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
         if isinstance(error, PlatformError) and not isinstance(error, Forbidden | Gone):
             return Evidence(holds=False, detail=f"the revert could not be verified: {error}")
         # Retrying would not help: the watchdog has only the revert's permissions, and a mark has no parameters.
-        return replace(result, detail=f"{result.detail}; the effect could not be checked ({type(error).__name__})")
+        unchecked = f"could not verify that the fault's effect is gone ({type(error).__name__})"
+        return replace(result, detail=f"{result.detail}; {unchecked}")
     if not remains:
         return result
     detail = f"the plug-in reported a successful revert ({result.detail}), but the effect is still present ({seen})"

@@ -180,7 +180,7 @@ def _only_leader(
                             locks.remove(name)
                 return
         if clock.wait(stop, POLL_INTERVAL) or clock.monotonic() > deadline:
-            raise UsageError(f"another process is already starting {plan.file}, so nothing was started")
+            raise UsageError(f"cannot start the game day in {plan.file}: another process is already starting it")
 
 
 def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -> None:
@@ -195,8 +195,8 @@ def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -
         raise AlreadyLed(day)
     if is_led is None and day.lock and locks.on_server and not _begins_anew(day, options):
         raise UsageError(
-            f"{day.leader} started {day.id} from the same file, and may still be running it. Run "
-            f"`{simian('day watch {}', day.id)}` to watch it, or use --restart to abandon it"
+            f"game day {day.id}, which {day.leader} started from the same file, may still be running. "
+            f"Watch it with `{simian('day watch {}', day.id)}`, or use --restart to abandon it"
         )
 
 

@@ -277,7 +277,7 @@ class RunningSteps(Struct):
             self.refresh()
         monitor = self.monitors.pop(number)
         if not self.stop.is_set():
-            self.log.note(self.day, f"measuring the steady state for at least another {measuring.AFTER:g} s")
+            self.log.note(self.day, f"continuing to measure the steady state for at least {measuring.AFTER:g} s")
         conclusion = monitor.finish(self.stop, sorted(self._runs_of(number) - monitor.earlier_runs))
         if conclusion.result == "broken":
             self.broken = self.broken or conclusion.reason

@@ -283,7 +283,7 @@ def _by_monkey(suggested: SuggestedStep, answer: MonkeyAnswer | None) -> Suggest
         return suggested
     step = replace(suggested.step, monkey=answer.entry, hold=None)
     return SuggestedStep(
-        step, f"{suggested.reason} The monkey {answer.entry} runs this step with its own steady-state probes."
+        step, f"{suggested.reason} This step uses the {answer.entry} monkey and its steady-state probes."
     )
 
 

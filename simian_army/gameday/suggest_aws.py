@@ -64,7 +64,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         step = Step("An instance is lost", fault="instance-terminate", target=_any_member(target))
         yield (
             step,
-            "Machines fail. The remaining instances should carry the load until the group adds a replacement.",
+            "Any instance can fail. The others should carry the load until the Auto Scaling group replaces it.",
         )
     elif target.kind == "instance":
         step = Step("An instance is stopped", fault="instance-stop", target=named, hold=HOLD)
@@ -83,7 +83,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         yield step, "This step runs the actions that are defined in your AWS FIS experiment template."
     else:
         step = Step("Traffic shifts away from a zone", fault="zone-shift", target=named, hold=ZONE_HOLD)
-        yield step, "The other zones should carry the load, as they would have to in a zone outage."
+        yield step, "The other zones should take over the load, just as in a real zone outage."
 
 
 def _any_member(target: Target) -> str:

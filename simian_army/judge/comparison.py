@@ -241,7 +241,7 @@ class RunComparison(Struct):
     def _recovery_text(self) -> str:
         seconds = self._recovery_seconds()
         if seconds is not None:
-            return f"back to normal within {seconds:.0f} s after the fault"
+            return f"back to normal within {seconds:.0f} s of the fault ending"
         if self._is_recovered:
             return "no metric regressed"
         return self.recovery.reason if self.recovery else "no samples after the fault"

@@ -248,7 +248,7 @@ def judgement(
     verdict: Verdict = "pass"
     answered = len(_answered(counted))
     unclear = f"; {len(counted) - answered} inconclusive" if answered < len(counted) else ""
-    reason = f"{answered} of {len(counted)} metrics are within their thresholds over {samples} samples{unclear}"
+    reason = f"{answered} of {len(counted)} metrics are within their thresholds, based on {samples} samples{unclear}"
     if harm := next(_harms(counted, worse, rules, stop), ""):
         verdict, reason = "fail", harm
     elif doubt := next(_doubts(counted, total, rules, samples, stop), ""):

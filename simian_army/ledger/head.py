@@ -54,7 +54,7 @@ class HeadFile:
         except FileNotFoundError:
             return None
         except (OSError, ValueError) as error:
-            raise LedgerError(f"the head file {self.path} cannot be read: {error}") from error
+            raise LedgerError(f"the ledger's head file {self.path} cannot be read: {error}") from error
         return self._parse(text)
 
     def create(self, head: Head) -> None:
@@ -71,7 +71,7 @@ class HeadFile:
                 if has_lock and (not self.path.exists() or (head.seq == 0 and self._is_of_an_empty_ledger())):
                     self._write(head)
         except OSError as error:
-            raise LedgerError(f"the head file {self.path} cannot be written: {error}") from error
+            raise LedgerError(f"the ledger's head file {self.path} cannot be written: {error}") from error
 
     def advance(self, head: Head, hash_of_row: HashOfRow) -> None:
         """Update the file to a newer row. Failures are only logged, because an outdated head file does no harm."""
@@ -80,7 +80,7 @@ class HeadFile:
                 if has_lock and self._may_advance(head, hash_of_row):
                     self._write(head)
         except (OSError, LedgerError) as error:
-            logging.getLogger(__name__).warning("cannot write the head file %s: %s", self.path, error)
+            logging.getLogger(__name__).warning("cannot write the ledger's head file %s: %s", self.path, error)
 
     def _may_advance(self, head: Head, hash_of_row: HashOfRow) -> bool:
         """Return whether the head file can safely be updated to ``head``.
@@ -113,7 +113,7 @@ class HeadFile:
             raise LedgerError(f"the head file {self.path} is damaged") from error
         if not is_signed:
             raise LedgerError(
-                f"the head file {self.path} is not signed with the configured fleet key and may be forged"
+                f"the ledger's head file {self.path} is not signed with the configured fleet key and may be forged"
             )
         return head
 

@@ -474,7 +474,7 @@ class SqlLedger(Struct):
         if self.database.file is None and not self.head_file.path.exists():
             seq, path = newest["seq"], self.head_file.path
             logging.getLogger(__name__).warning(
-                "%s, which tracks the ledger's latest row, is missing: creating it from row %s", path, seq
+                "creating the missing file %s to track the ledger's latest row (currently row %s)", path, seq
             )
             self.head_file.create(Head(seq, newest["hash"]))
 

@@ -50,7 +50,8 @@ def copy_ledger(old: SqlLedger, new: SqlLedger, progress: Progress) -> Sequence[
             problems = find_problems(connection, new.key, head_file)
             if problems and not _is_same(old, connection):
                 raise LedgerError(
-                    f"nothing was copied: the copy in {new.database.label} failed verification and was rolled back"
+                    f"nothing was copied: the data written to {new.database.label} failed verification "
+                    "and was rolled back"
                 )
     _copy_head(old, new)
     return problems
@@ -116,7 +117,7 @@ def _insert(connection: Connection, name: str, rows: Sequence[Row]) -> None:
     except UnicodeEncodeError as error:
         numbers = f"{rows[0]['seq']} to {rows[-1]['seq']}"
         raise LedgerError(
-            f"nothing was copied: one of rows {numbers} in the old ledger was modified and contains invalid text"
+            f"nothing was copied: the old ledger was modified and contains invalid text somewhere in rows {numbers}"
         ) from error
 
 

@@ -110,8 +110,8 @@ class FileSpool(Value):
 
     def _report_damage(self, line: str, reason: str) -> AuditEvent:
         detail = (
-            f"a spooled event cannot be read ({reason}). The result of a revert may have been lost. The line starts "
-            f"with {line[:MAX_SHOWN]!r} and was saved in {self.path.name}.damaged"
+            f"an event queued for the ledger cannot be read ({reason}), so the result of a revert may have been lost. "
+            f"The damaged entry starts with {line[:MAX_SHOWN]!r} and was saved to {self.path.name}.damaged"
         )
         data = EndData(detail=detail, fault="", reason="spool")
         # the same line always gives the same key, so that it is reported once
@@ -140,12 +140,15 @@ class FileSpool(Value):
         try:
             with _open(beside(self.path, "lock")) as file:
                 if not lock_file(file):
-                    raise LedgerError(f"the spool {self.path} is locked by another process: find the PID with fuser")
+                    raise LedgerError(
+                        f"the ledger's spool file {self.path} is locked by another process: "
+                        f"run `fuser` on {self.path}.lock to find the PID"
+                    )
                 yield
         except OSError as error:
             raise LedgerError(
-                f"cannot access the spool {self.path} ({error}): "
-                "grant this user write permission on the spool's files and directory"
+                f"cannot access the event spool {self.path} ({error}): "
+                "grant this user write permission on the spool files and their directory"
             ) from error
 
 

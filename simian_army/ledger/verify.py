@@ -60,7 +60,7 @@ def _check_row(row: Row, key: bytes, last_seq: int, last_hash: str) -> list[str]
         missing = f"row {last_seq + 1}" if seq == last_seq + 2 else f"rows {last_seq + 1} to {seq - 1}"
         problems.append(f"{missing}: deleted")
     elif row["previous"] != last_hash:
-        problems.append(f"row {seq}: does not link to row {last_seq}, so the rows were reordered or one was edited")
+        problems.append(f"row {seq}: the hash chain breaks after row {last_seq}; rows were reordered or edited")
     if not has_valid_hash(key, row):
         problems.append(f"row {seq}: edited or forged (its hash cannot be verified with the configured fleet key)")
     return problems

@@ -108,7 +108,7 @@ class Metrics:
 
         self._counters = {
             "events": counter("events", "Events written to the ledger", "phase", "monkey", "fault"),
-            "denials": counter("denials", "Targets that a guard denied", "guard"),
+            "denials": counter("denials", "Targets for which a safety guard denied a fault", "guard"),
             "outcomes": counter(
                 "outcomes", "Completed faults, by outcome: clean (passed), bad (failed) or inconclusive", "outcome"
             ),

@@ -173,8 +173,8 @@ def _forged(target: Target, text: str) -> LedgerWarning:
     if mark := marks.from_text(text):
         fault = f"{quoted(mark.kind)} (fleet {quoted(mark.fleet)}, deadline {mark.deadline:%Y-%m-%d %H:%M} UTC)"
         origin = (
-            f"The mark describes the fault {fault}, and may be left over from an installation with a different key "
-            "or fleet name. "
+            f"This mark refers to the fault {fault}. An installation with a different signing key or fleet name "
+            "may have left the mark behind. "
         )
     detail = (
         f"ignoring {problem} on {target}. {origin}Check the target, undo any changes manually, then remove "

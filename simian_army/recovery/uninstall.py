@@ -117,7 +117,7 @@ class Uninstaller(Value):
         try:
             return [text for find in self.leftover_finders for text in find()]
         except SimianError as error:
-            return [f"the helper objects created by faults cannot be listed: {error}"]
+            return [f"cannot check for objects left behind by faults: {error}"]
 
 
 def _reverted(result: RevertedFault) -> str:

@@ -23,8 +23,8 @@ NOT_STARTED = "Not started, because the game day ended first."
 
 EXPECTED = {
     INJECTED: "the target recovers",
-    REFUSED: "guards deny the fault",
-    ANY: "the target recovers, or guards deny the fault",
+    REFUSED: "a safety guard denies the fault",
+    ANY: "the target recovers, or a safety guard denies the fault",
 }
 
 

@@ -41,7 +41,7 @@ from simian_army.results.record import RunRecord, read_record
 
 NOT_YET = "not yet"
 
-EMPTY = "This ledger is empty. If the agent runs in a cluster with its own ledger, run this command in the agent's pod."
+EMPTY = "This ledger is empty. If an in-cluster agent uses a different ledger, run this command in that agent's pod."
 
 NAMED = 10
 """The maximum number of items, such as untested workloads, to list by name in the report's summary."""
@@ -272,6 +272,6 @@ def _evidence(ledger: SqlLedger, since: datetime) -> LedgerRows:
     verified = (
         f"Ledger verification failed: {join_first(problems, 3, '; ')}"
         if problems
-        else "These ledger rows were verified and are unchanged"
+        else "Ledger verification passed: these rows have not been altered"
     )
     return LedgerRows(first, last.seq if last else 0, last.hash if last else "", verified)

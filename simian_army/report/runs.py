@@ -16,7 +16,7 @@ from simian_army.core.payloads import AnyData, EffectData, EventData, FindingDat
 from simian_army.core.printed_commands import simian
 from simian_army.core.resilience import ResilienceTest
 from simian_army.core.subjects import Location, Subject
-from simian_army.core.text import join_first, span
+from simian_army.core.text import counted, join_first, span
 from simian_army.core.values import replace
 from simian_army.judge.model import Judgement
 from simian_army.report.advice import how_to_include, to_allow, to_look_at, to_record_cause
@@ -216,7 +216,7 @@ def _planned(events: Sequence[AuditEvent], faults: Sequence[InjectedFault]) -> s
     if fired is None:
         return f"a run of monkey {events[0].entry}"
     if fired.reports_only:
-        return f"check {fired.eligible} targets without changing anything"
+        return f"check {counted(fired.eligible, 'target')} without changing anything"
     kinds = ", ".join(dict.fromkeys(fault.kind for fault in faults)) or "a fault"
     hold = max((fault.hold_seconds for fault in faults), default=0.0)
     held = f" for {span(timedelta(seconds=hold))}" if hold else ""
@@ -387,7 +387,7 @@ def _advice(
             yield Advice("This fault should have been denied. Review the guard settings", simian("why TARGET"))
             return
         is_doubtful = broken and Phase.INTENDED in phases
-        doubt = ". The errors continued after the fault ended, so they may be unrelated to it" if is_doubtful else ""
+        doubt = ". The fault may not be responsible, because the errors continued after it ended" if is_doubtful else ""
         yield Advice(f"Find and fix the cause{doubt}")
         yield from [to_record_cause(events[0].run)] if bad and not events[0].dry_run else []
     elif result.word == "not tested":

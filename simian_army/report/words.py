@@ -163,8 +163,8 @@ def when_bad(probe: MeasuredProbe, faults: Sequence[InjectedFault]) -> str:
     last = samples_of(probe)[-1]
     undone = max((fault.ended.timestamp() for fault in faults if fault.ended), default=last.at)
     passed = f", {last.at - undone:.0f} s after the fault ended" if last.at - undone >= 1 else ""
-    now = {True: "had stopped", False: "was still ongoing", None: "its status was unknown"}[last.fine]
-    return f"The problem began {began} the fault, and {now} at the last sample{passed}."
+    now = {True: "had stopped", False: "was still ongoing", None: "may still have been ongoing"}[last.fine]
+    return f"The problem began {began} the fault and {now} when the last sample was taken{passed}."
 
 
 def period_text(started: datetime | None, ended: datetime | None) -> str:

@@ -61,7 +61,7 @@ WORDS: Mapping[str, Word] = {
 """Maps the stored state of a step or game day to the result that is shown to the user."""
 
 
-_WANTED = {REFUSED: "expected to be denied", ANY: "expected to be injected or denied"}
+_WANTED = {REFUSED: "expected to be denied", ANY: "expected to be either injected or denied"}
 
 
 def step_result(run: RunRecord, expect: str) -> Result:

@@ -154,7 +154,7 @@ class SteadyStateRecord(Struct):
             if answer and answer.sample.fine:
                 self._add("before", answer)
             elif answer:  # the request load itself would break the steady state, even without a fault
-                stream.slowed = f"the request rate was lowered because of failures before the fault: {answer.detail}"
+                stream.slowed = f"requests failed even before the fault, so their rate was lowered: {answer.detail}"
         if any(stream.slowed for stream in streams):
             clock.wait(threading.Event(), EVERY)  # let the server work off its backlog
         return NO_REASON

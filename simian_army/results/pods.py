@@ -19,7 +19,7 @@ _EXCUSES: Mapping[Excuse, str] = {
     Excuse.NO_ERROR: "the container did not fail",
     Excuse.NOT_OPTED_IN: "the pod's workload is a client of the target and has not opted in",
     Excuse.OTHER_FAULT: "the pod is a client of the target, and another fault may have affected it",
-    Excuse.SINGLE_POD: "only one pod crashed in a workload that calls the target",
+    Excuse.SINGLE_POD: "only one pod of a client workload crashed, which may be a coincidence",
 }
 
 

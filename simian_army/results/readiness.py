@@ -147,7 +147,7 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is not ready: {waits[0].reason.rstrip('.')}{more}."
         return Readiness(name, "not ready", reason, waits, checked, known=True)
     if not ledger.is_in_use():
-        why = f"no agent has used the ledger {label}, and it contains no faults. Use the same ledger as your agent"
+        why = f"no agent has used the ledger {label}, which contains no faults. Use the same ledger as your agent"
         return replace(unknown(name, why), known=False)
     if records.error:
         return replace(unknown(name, f"the watchdog's records cannot be read: {records.error}"), checked=checked)

@@ -338,9 +338,9 @@ def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Con
         for item in earlier
         if item.stage != "before" and not item.tolerated and any(sample.fine is False for sample in item.samples)
     }
-    reason = "the process that was taking measurements exited, and another process took over"
+    reason = "measurements were interrupted when the original process exited and another took over"
     if not conclusion.probes and any(item.probe == JUDGE for item in earlier):  # the monkey has only a judge
-        reason = "another process started the metric comparison, but exited before finishing it"
+        reason = "the process that was comparing the metrics exited before finishing"
     lost = {item.probe for item in earlier} - {probe.probe for probe in conclusion.probes}
     unfinished = [
         ProbeConclusion(name, "broken", bad[name]) if name in bad else ProbeConclusion(name, "inconclusive", reason)

@@ -25,11 +25,11 @@ REASONS: dict[State, str] = {
     "stuck": "{fault} (run {run}) could not be reverted",
     "recorded": "{fault} (run {run}) is active until {time} according to the watchdog, but is not in the ledger",
     "recovering": "the workload has not yet recovered from {fault} (run {run}); the deadline is {time}",
-    "unchecked": "recovery from {fault} (run {run}) was not observed by {time}, which counts as a failure",
+    "unchecked": "{fault} (run {run}) counts as failed, because no recovery was observed before {time}",
     "failed": "{fault} (run {run}) failed at {time}, and no analysis has been recorded: {detail}",
 }
 
-ANALYSE = "To unblock releases (including a fix), record the failure's cause and remedy", "analyse {}"
+ANALYSE = "Before you release anything, even a fix, record the failure's cause and remedy", "analyse {}"
 NEXT_STEPS: dict[State, tuple[str, str]] = {
     "held": ("Wait until the fault ends, or revert it now", "revert {}"),
     "stuck": (

@@ -260,7 +260,7 @@ async def _connect(route: Route) -> tuple[asyncio.StreamReader, asyncio.StreamWr
     found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
     addresses = sorted({str(entry[4][0]) for entry in found}, key=lambda text: ipaddress.ip_address(text).version)
     if (addresses[0], port) == (route["address"], route["port"]):
-        raise ConnectionError("the dependency's name resolves to the sidecar's own forwarder")
+        raise ConnectionError("the dependency's host name resolves to the sidecar itself")
     return await asyncio.open_connection(addresses[0], port)
 
 

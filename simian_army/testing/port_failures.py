@@ -86,7 +86,7 @@ class CallWatcher:
             raise ProcessDied
         if self.failure is not Failure.ANSWER_LOST:
             return answer
-        message = f"{name}: the request was sent, but the response timed out"
+        message = f"{name}: the request was sent, but no response arrived in time"
         if self.count_writes() > writes_before:
             return _fail(name, args, Unknown(f"{message}; the change may have been applied"))
         return _fail(name, args, PlatformError(message))

@@ -17,7 +17,7 @@ WHY = "  - {why: a, remedy: b, owner: c}\n"
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        (f"whys:\n{WHY * (LEVELS + 1)}", "whys.yaml:1 whys: must list between 1 and 5 causes, but found 6"),
+        (f"whys:\n{WHY * (LEVELS + 1)}", "whys.yaml:1 whys: must list between 1 and 5 causes, not 6"),
         (
             "whys:\n  - {why: a, remedy: '  ', owner: c}\n",
             "whys.yaml:2 whys[0].remedy: must be at least 1 character long",

@@ -38,7 +38,7 @@ def test_the_example_loads_and_an_agent_reads_its_steps_as_they_were_written() -
         ),
         (
             "{fault: node-cordon}",
-            "steps[1].fault: a step with a fault requires a target; use a setting such as `target: pod shop/web-1`",
+            "steps[1].fault: a step with a fault requires a target; add one, such as `target: pod shop/web-1`",
         ),
         ("{monkey: pods, fault: node-cordon}", "steps[1]: specify either `monkey` or `fault` (this step has both)"),
         (

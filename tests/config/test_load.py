@@ -51,7 +51,7 @@ def test_all_mistakes_are_reported_at_once_with_their_lines(tmp_path: Path) -> N
             "safety:\n  min_age: 1h\n  look:\n  - {cloudwatch: a}\nmonkeys:",
             "simian.yaml:8 safety.probes[0].cloudwatch: the aws platform is not configured; add platforms.aws",
         ),
-        ("fleet: shop-eu", 'fleet: a\n"b\\nc": d', "simian.yaml:2: a key must be a plain string"),
+        ("fleet: shop-eu", 'fleet: a\n"b\\nc": d', "simian.yaml:2: a key contains a non-printable character"),
     ],
 )
 def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, new: str, expected: str) -> None:
@@ -74,7 +74,7 @@ def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, n
         ("```yaml\nfleet: shop\n```", "remove the Markdown code fence"),
         ("a: [b,\n  c\nd: 1", "simian.yaml:3: invalid YAML: expected ',' or ']', but got ':'; add a comma, or close the bracket opened on line 1"),
         ("a:\xa0b\nc: 1", "this line or the previous one contains an invisible character, so retype both"),
-        ("a:\n\xa0\xa0b: 1", "a key must be a plain string; remove the invisible character from the key"),
+        ("a:\n\xa0\xa0b: 1", "a key contains a non-printable character; remove the character"),
         ("fleet: {{ .Values.fleet }}", "a key must be a plain string; quote strings that begin with { or ["),
         ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; quote strings that begin with one of these characters: * & ! % @ `"),
         ("a: 1\nb: 'c\nd: 1\n", "simian.yaml:2: invalid YAML: found unexpected end of stream; a quote is opened"),

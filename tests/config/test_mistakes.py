@@ -17,7 +17,8 @@ CLOUD_JUDGE = (
 )
 
 MISTAKES = {
-    "fleet": [("3", ": must be a string: put it in quotes"), ("Shop EU", ": use a setting such as fleet: shop-eu"), ('"a\\0"', ": contains a control character")],
+    "fleet": [("3", ": must be a string: put it in quotes"), ("Shop EU", ": use a setting such as `fleet: shop-eu`"),
+              ('"a\\0"', ": contains a control character")],
     "leeshed": [("true", ": unknown key; did you mean dry_run?")],
     "DRY_RUN": [("true", ": unknown key; did you mean dry_run?")],
     "protected": [("[shop]", ": unknown key; did you mean safety.protected?")],
@@ -31,7 +32,7 @@ MISTAKES = {
         ("", ": is empty: set a value, or remove the key"),
     ],
     "monkeys": [("{pods: {use: chaos}}", ": must be a list: begin each entry with a dash (-)")],
-    "monkeys[0].select.labels": [("{app: web}", ": use a setting such as labels: app=web")],
+    "monkeys[0].select.labels": [("{app: web}", ": use a setting such as `labels: app=web`")],
     "platforms.kubernetes.server": [("shop-eu", ": 'shop-eu' is not a valid server URL: use a value such as https://")],
     "platforms.kubernetes.labels": [
         ("{cost-centre: 4711}", ".cost-centre: must be a string: put it in quotes"),
@@ -53,7 +54,7 @@ MISTAKES = {
         ("{regions: [eu-west-1], accounts: ['1234']}", ".accounts: '1234' is not an AWS account"),
         (
             "{regions: [eu-west-1], accounts: ['123456789012', '210987654321']}",
-            ": with multiple accounts, each needs its own role",
+            ": each of the listed accounts needs its own role",
         ),
         ("{regions: [eu-west-1], accounts: ['123456789012'], role: simian}", ": 'simian' is not a role ARN: use arn:aws:iam:"),
     ],
@@ -83,7 +84,7 @@ MISTAKES = {
     "safety.opt_in": [
         ("{also: [{label: a/b}]}", ".also[0].value: is missing"),
         ("{also: [{label: a/b, value: true}]}", '.also[0].value: put it in quotes, as in "true"'),
-        ("{also: [{label: a, annotation: b, value: x}]}", ".also[0]: specify exactly one of `label` and `annotation`"),
+        ("{also: [{label: a, annotation: b, value: x}]}", ".also[0]: specify exactly one of `label` or `annotation`"),
         ("{also: [{label: a b, value: x}]}", ".also[0].label: 'a b' is not a valid label key"),
         ("{also: [{label: simian-army/latency, value: x}]}", ".also[0].label: Simian Army's own labels do not need to be listed"),
         ("{also: [{annotation: kubernetes.io/config.mirror, value: x}]}", ".also[0].annotation: the cluster sets this"),
@@ -159,7 +160,7 @@ MISTAKES = {
     ],
     "notices": [
         ("[{use: apprise}]", "[0].with.urls: apprise requires the parameter urls"),
-        ("[{use: apprise, with: {urls: {a: hunter2}}}]", "[0]: urls: expected a list, for example"),
+        ("[{use: apprise, with: {urls: {a: hunter2}}}]", "[0]: urls: expected a list, such as"),
         ("[{use: apprise, with: {urls: [hunter2]}}]", "[0]: urls[0] is not a valid URL (redacted here)"),
         ("[{use: apprise, on: [stuk], with: {urls: ['json://h']}}]", "[0].on[0]: must be 'requested'"),
     ],
@@ -167,7 +168,8 @@ MISTAKES = {
     "monkeys[2].name": [("pods", ": two monkeys are named pods")],
     "monkeys[0].hold": [("13h", ": must be at most 12 h")],
     "monkeys[0].schedule": [
-        ("2h", ": must be a mapping of keys to values (When the monkey runs); use a setting such as schedule: {every: 2h}"),
+        ("2h", ": must be a mapping of keys to values (When the monkey runs); "
+               "use a setting such as `schedule: {every: 2h}`"),
         ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: no run falls within the `between` window"),
         ('{cron: "0 9 30 feb *"}', ": the schedule would never run: the `cron` expression specifies a nonexistent date"),
         ('{cron: "0 8 * * 1-5"}', ".cron: cron implementations number weekdays differently; use names, such as mon-fri"),
@@ -182,7 +184,7 @@ MISTAKES = {
     "monkeys[0].select": [
         ("{labels: 'a in (b'}", ".labels: unable to parse"),
         ("{names: [shop/web]}", ".names[0]: 'shop/web' matches nothing; use only the name"),
-        ("{owners: [deploy]}", ".owners: 'deploy' is not an owner kind: did you mean Deployment?"),
+        ("{owners: [deploy]}", ".owners: 'deploy' is not a known owner kind; did you mean Deployment?"),
     ],
     "monkeys[2].select": [
         ("{namespaces: [shop]}", ".namespaces: namespaces are supported only on kubernetes; on aws, use regions"),

@@ -39,7 +39,8 @@ monkeys:
 QUESTIONS = [
     "blackout: ical old.ics has no events in the next year",
     "4 timezone: EST is UTC-0500 all year",
-    "10 safety.blackouts[1].weekdays: Monday before 09:00 is not in a blackout: an overnight window applies only to nights that start on a listed weekday; add sun",
+    "10 safety.blackouts[1].weekdays: no blackout covers Monday before 09:00: "
+    "an overnight window applies only to nights that start on a listed weekday; add sun",
     "11 safety.blackouts[2].dates: 2025-12-20..2026-01-06 is in the past",
     "15 monkeys[0].schedule.between: 09:00-05:00 spans midnight; did you mean 09:00-17:00?",
     "6 safety.protected: kube-system is not protected",
@@ -64,7 +65,7 @@ def test_a_window_that_ends_a_minute_before_the_hour_is_a_question_wherever_it_i
     assert asked(tmp_path, blackouts, '{every: 2h, between: "09:00-16:59"}') == [
         "safety.blackouts[0].daily: 00:00-13:59 excludes the minute 13:59; did you mean 14:00?",
         "safety.blackouts[0].daily: 16:00-23:59 excludes the minute 23:59; did you mean 24:00?",
-        "safety.blackouts[1].daily: 00:00-23:59 excludes the minute 23:59; omit the window to cover the whole day",
+        "safety.blackouts[1].daily: 00:00-23:59 excludes the minute 23:59; to cover the whole day, omit the window",
         "monkeys[0].schedule.between: 09:00-16:59 excludes the minute 16:59; did you mean 17:00?",
     ]
 
@@ -72,7 +73,8 @@ def test_a_window_that_ends_a_minute_before_the_hour_is_a_question_wherever_it_i
 def test_holidays_of_parts_of_a_country_are_a_question_until_a_part_or_none_is_named(tmp_path: Path) -> None:
     (question,) = asked(tmp_path, "{blackouts: [{holidays: GB}, {weekdays: [sat, sun]}]}")
     assert question.startswith(
-        "safety.blackouts[0].holidays: GB covers only national holidays. These regional holidays are not in any "
+        "safety.blackouts[0].holidays: "
+        "`country: GB` covers only national holidays. These regional holidays are not in any "
         "blackout: 2026-03-17 Saint Patrick's Day (NIR), 2026-04-06 Easter Monday (ENG NIR WLS), "
     )
     assert ", 2027-03-29 Easter Monday (ENG NIR WLS), " in question, "the next year too"

@@ -41,7 +41,7 @@ def headline(page):
 
 def test_it_is_green_and_says_on_what_that_rests(visitor: Visitor) -> None:
     page = visitor.get()
-    assert f"{GREEN} Checked the ledger and the watchdog's records. No agent uses this ledger." in page.text
+    assert f"{GREEN} This is based on the ledger and the watchdog's records. No agent uses this ledger." in page.text
     assert list(page.buttons) == ["Stop everything"]
 
 

@@ -97,7 +97,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (secret(DOCKER, ".dockerconfigjson"), {"key": ".dockerconfigjson", "change": "remove"}, "needs a JSON object"),
         (secret(DOCKER, ".dockerconfigjson"), {"key": ".dockerconfigjson", "value": "x"}, "needs a JSON object"),
         (secret(SSH, "ssh-privatekey"), {"key": "ssh-privatekey"}, "non-empty ssh-privatekey"),
-        (secret(BASIC, "password"), {"key": "password", "change": "remove"}, "needs a username or password"),
+        (secret(BASIC, "password"), {"key": "password", "change": "remove"}, "must have a username or password key"),
     ],
     "dns-fault": [
         (service(), {"to": "Db.example"}, "must be a valid host name"),
@@ -164,7 +164,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
             {},
             "httproute menu applies to the same Service",
         ),
-        (applies_to("Gateway"), {}, "the policy applies to a Gateway, .* name only HTTPRoutes and GRPCRoutes"),
+        (applies_to("Gateway"), {}, "the policy applies to a Gateway, .* contain only HTTPRoutes and GRPCRoutes"),
         (mesh(traffic_policy(targetSelectors=[{"kind": "HTTPRoute"}])), {}, "routes selected by label"),
         (applies_to("HTTPRoute"), {}, "applies to the httproute menu, which does not exist"),
         *(
@@ -184,7 +184,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (workload(), {"to": -1}, "is not a valid amount"),
         (workload(), {"to": True}, "to is True; use a whole number or string"),
         (workload("deployment", autoscaler(3)), {"to": 2}, "HPA hpa would immediately scale back up from 2 to 3"),
-        (workload("deployment", KEDA), {}, r"KEDA \(HPA hpa\) would scale up from 0 automatically; pause KEDA first"),
+        (workload("deployment", KEDA), {}, r"KEDA \(HPA hpa\) would scale the workload up from 0; pause KEDA first"),
         (workload("statefulset", **DELETES_CLAIMS), {}, "would delete PVCs and their data"),
     ],
     "rollout-restart": [
@@ -196,7 +196,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "pod-evict": [(pod(LEAVING), {}, "pod shop/web: the pod is already being deleted")],
     "pod-delete": [(pod(), {"grace": grace}, "whole number of seconds") for grace in (-1, "3", True)],
     "pod-failure": [
-        (pod(), {"container": "other"}, "has no container other; available containers: app"),
+        (pod(), {"container": "other"}, "has no container named other; available: app"),
         (pod(), {"image": "app:1"}, "already has the image app:1"),
         (pod(), {"image": " "}, "image ' ' must not be empty"),
         (pod(LEAVING), {}, "already being deleted"),

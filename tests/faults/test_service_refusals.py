@@ -45,7 +45,7 @@ DENY_ALL = policy("deny", {}, ingress=[])
 HELD = {"labels": {marks.LABEL: "true"}}
 
 REFUSED: Sequence[tuple[FakePort, str]] = [
-    (service(type="ExternalName", selector=None), "spec.type is ExternalName: .*; use dependency-latency"),
+    (service(type="ExternalName", selector=None), "spec.type is ExternalName: .*; use the dependency-latency fault"),
     (service(clusterIP="None"), "spec.clusterIP is None: the Service is headless"),
     (service(selector=None), "spec.selector is not set"),
     (service(ports=[{"port": 53, "protocol": "UDP"}]), "port 53 is UDP"),
@@ -86,7 +86,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (with_pods(pod(), pod(port=9090)), "port 80 has targetPort http, .* 8080 and 9090"),
     (service(ports=[{"port": 80, "targetPort": "web"}]), "port 80 has targetPort web, which is not defined"),
-    (service(ports=[{"port": 80, "targetPort": 8474}]), "port 80 targets port 8474, which toxiproxy uses"),
+    (service(ports=[{"port": 80, "targetPort": 8474}]), "port 80 maps to 8474, which the proxy pods reserve"),
     (with_policies(DENY_ALL), "NetworkPolicy deny prevents proxy pods from calling the Service's pods"),
     (
         with_policies(policy("https", {}, ingress=[{"ports": [{"port": 443, "endPort": 8079}]}])),
@@ -111,7 +111,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (
         with_policies(policy("client", SHOP, egress=[{"to": [{"podSelector": WEB}]}])),
-        "NetworkPolicy client lets clients call the Service's pods, but not the proxy pods",
+        "NetworkPolicy client allows egress to the Service's pods, but not to the proxy pods",
     ),
 ]
 

@@ -106,7 +106,7 @@ def test_nothing_passes_without_an_answer_from_every_guard() -> None:
 @pytest.mark.parametrize(
     ("unclear", "worse", "reason"),
     [
-        (2, 0, "8 of 10 metrics are within their thresholds over 60 samples; 2 inconclusive"),
+        (2, 0, "8 of 10 metrics are within their thresholds, based on 60 samples; 2 inconclusive"),
         (3, 0, "3 of 10 metrics are inconclusive or have no data"),
         (0, 1, "m0 regressed: 99 % higher in the affected group"),
     ],

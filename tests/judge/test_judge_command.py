@@ -319,7 +319,7 @@ def test_a_label_stays_text_in_the_log_of_a_pipeline(tmp_path: Path) -> None:
 def test_a_wrong_query_is_a_mistake_of_its_author(tmp_path: Path) -> None:
     answers: dict[str, Callable[[Request], Reply]] = {
         "parse error: unexpected": lambda _: Reply(400, {"status": "error", "error": "parse error: unexpected }"}),
-        "cannot be paired with those of the other group, such as .*: aggregate the series": by_label(
+        "such as .* that cannot be matched between the groups being compared: aggregate the series": by_label(
             "pod", {"$members-1": 0.1, "$members-2": 0.1}
         ),
         "5001 series, but the limit is 5000": by_label("path", dict.fromkeys(map(str, range(5001)), 0.1)),

@@ -44,9 +44,7 @@ def test_a_fault_that_was_stopped_says_by_whom_on_one_line() -> None:
     reason = "reverted by ann: the shop\nis\x1b[31m down"
     stopped, message = told(run_on(node(), (Phase.REVERTED, {"why": reason})))[1]
     assert stopped == "FaultStopped"
-    assert message.startswith(
-        "A test by Simian Army (node-cordon on node n1) was stopped: reverted by ann: the shop is "
-    )
+    assert message.startswith("A Simian Army test (node-cordon on node n1) was stopped: reverted by ann: the shop is ")
     assert message.isprintable()
 
 

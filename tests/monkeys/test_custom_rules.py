@@ -88,7 +88,7 @@ def test_what_an_admission_policy_may_say_a_rule_may_say(expression: str) -> Non
         (
             "ip(object.spec.x).family() == 4",
             "column 1: `ip` is not defined",
-            "the only supported Kubernetes CEL libraries are list and quantity",
+            "the only supported Kubernetes CEL libraries are `list` and `quantity`",
         ),
         ("isSorted(object.spec.ports)", "column 1: isSorted is called incorrectly", "use VALUE.isSorted()"),
         ("object.l.contains(80)", "column 18: found no matching overload for 'contains'", "use VALUE in LIST"),

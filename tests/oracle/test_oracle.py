@@ -121,7 +121,7 @@ def test_a_wrong_guard_is_shown_with_what_matters(tmp_path: Path) -> None:
     scenes = RandomScenes(Random(1), config)
     case = next(case for case, expected in scenes if "halt" in expected and len(case.scene.recent) > 1)
     text = describe_difference(wrong, case, "halt")
-    assert text.startswith("halt allows (no halt is set), its rule denies:")
+    assert text.startswith("halt allows (no halt is in effect), its rule denies:")
     assert ("\nhalt: " in text or "\nscope_halts: " in text) and "\nrecent: " not in text
 
 

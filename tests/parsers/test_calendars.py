@@ -91,7 +91,10 @@ def test_any_lines_are_events_or_refused(lines: str) -> None:
     [
         (["DTSTART:20260302T090000Z\nRRULE:FREQ=DAILY;INTERVAL=0"], "has an INTERVAL below 1"),
         (["DTSTART:20260302T090000Z\nRRULE:INTERVAL=2"], "has no FREQ"),
-        (["DTSTART:20260302T090000Z\nRRULE:FREQ=DAILY;BYMONTH=2;BYMONTHDAY=30"], "'s recurrence rule matches no date"),
+        (
+            ["DTSTART:20260302T090000Z\nRRULE:FREQ=DAILY;BYMONTH=2;BYMONTHDAY=30"],
+            "'s recurrence rule produces no occurrences",
+        ),
         (["DTSTART:20260302T090000Z\nDURATION:PT1S\nRRULE:FREQ=MINUTELY"], "more than 10000 events in a month"),
         (["SUMMARY:freeze"], "an event has no DTSTART"),
     ],

@@ -94,7 +94,8 @@ def test_a_failed_report_says_first_whether_it_is_still_broken(ledger: SqlLedger
     report = recorder.report("run")
     assert (
         report.summary
-        == "The steady state was violated: slow. The problem began during the fault, and was still ongoing at the last sample, 2 s after the fault ended."
+        == "The steady state was violated: slow. The problem began during the fault and was still ongoing "
+        "when the last sample was taken, 2 s after the fault ended."
     )
     assert [step.text.partition(".")[0] for step in report.advice] == [
         "Check whether health page shop has since recovered",
@@ -243,7 +244,7 @@ def test_a_game_day_shows_the_steady_state_of_the_step_that_broke_it(ledger: Sql
     assert [step.text for step in report.advice] == [
         "Check whether health page shop has since recovered",
         "Check whether shop/web is healthy now",
-        "Find and fix the cause. The errors continued after the fault ended, so they may be unrelated to it",
+        "Find and fix the cause. The fault may not be responsible, because the errors continued after it ended",
         "To allow faults on this workload again, record the cause of the failure",
     ]
     assert (second.name, second.status) == ("Step 2: A node is lost", "skipped")
@@ -334,7 +335,7 @@ def test_a_period_names_the_workloads_that_were_refused_every_time(ledger: SqlLe
 
 def test_an_empty_ledger_does_not_show_that_no_fault_was_injected(ledger: SqlLedger) -> None:
     assert read_period(ledger, NOON, NOON, "shop").summary.startswith(
-        "This ledger is empty. If the agent runs in a cluster"
+        "This ledger is empty. If an in-cluster agent uses a different ledger"
     )
     Recorder(ledger).record("run", Phase.FIRED)
     assert read_period(ledger, NOON, NOON, "shop").summary == "No fault was injected."

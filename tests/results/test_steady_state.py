@@ -266,7 +266,7 @@ def test_a_run_whose_groups_another_process_began_to_compare_is_never_clean(ende
         assert successor.held() == [], "nobody compares it any more"
     setup.watch(successor, AFTER + 5)
     assert (setup.conclusion().result, setup.outcome()) == ("inconclusive", "inconclusive")
-    reason = "another process started the metric comparison, but exited before finishing it"
+    reason = "the process that was comparing the metrics exited before finishing"
     assert setup.conclusion().reason == reason
     assert setup.conclusion().probes == (ProbeConclusion("judge", "inconclusive", reason),)
 

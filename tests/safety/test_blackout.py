@@ -44,7 +44,7 @@ def test_a_blackout_of_the_fleet_denies_everything_until_it_ends() -> None:
         f"Wed 2026-03-04 18:30 Europe/Berlin is in the blackout [{NIGHT}], so faults are denied until Thu 2026-03-05 09:00"
     )
     assert allowed(check(WEEKEND, NIGHT)) == (
-        f"Wed 2026-03-04 12:00 Europe/Berlin is outside the blackouts [{WEEKEND}] and [{NIGHT}]"
+        f"Wed 2026-03-04 12:00 Europe/Berlin is outside all blackout windows: [{WEEKEND}] and [{NIGHT}]"
     )
     assert allowed(check()) == "not applicable: no blackouts are configured"
 
@@ -82,7 +82,7 @@ def test_a_team_chooses_a_calendar_by_a_label() -> None:
     assert denied(check(target=node(), reach=(pod("other"), with_calendar("freeze")))), "everything that it harms"
     assert denied(check(MARCH, target=with_calendar("nights")), final=True), "it only adds to those of the fleet"
     assert allowed(check(NIGHT, target=with_calendar("nights"))).endswith(
-        "is outside the blackouts [17:00-09:00] and [calendar nights] chosen by Namespace shop"
+        "is outside all blackout windows: [17:00-09:00] and [calendar nights] chosen by Namespace shop"
     )
 
 

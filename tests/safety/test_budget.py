@@ -41,7 +41,7 @@ def test_the_reason_for_allowing_has_every_limit() -> None:
         "0 of 3 allowed faults are active (concurrent); 0 of 20 allowed faults started in the last 24 h (per_day); "
         "0 of 1 allowed faults are active in shop/Deployment/web (per_group); "
         "the limit is 3 faults at a time (34% of 10 pods in shop/Deployment/web), and 0 other faults are active (max_percent); "
-        "there was no earlier fault in shop/Deployment/web, and the cooldown is 1 h (cooldown)"
+        "there was no recent fault in shop/Deployment/web, so the cooldown of 1 h does not apply (cooldown)"
     )
     assert allowed(check(Limits())) == "not applicable: no limit is set"
 
@@ -67,7 +67,11 @@ def test_a_full_limit_of_the_fleet_denies_every_target(limits: Limits, recent: A
         (Limits(per_group=1), open_fault(group=WEB), f"1 of 1 allowed faults are active in {WEB} (per_group)"),
         (Limits(per_namespace=1), open_fault(), "1 of 1 allowed faults are active in namespace shop (per_namespace)"),
         (Limits(per_zone=1), open_fault(zone=["a"]), "1 of 1 allowed faults are active in zone a (per_zone)"),
-        (Limits(per_zone=1), open_fault(), "1 of 1 allowed faults are active in zone a, 1 of them in an unknown zone (per_zone)"),
+        (
+            Limits(per_zone=1),
+            open_fault(),
+            "1 of 1 allowed faults are active in zone a, counting 1 whose zone is unknown (per_zone)",
+        ),
         (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"the limit is 1 fault at a time (19% of 10 pods in {WEB}), and 1 other fault is active (max_percent)"),
         (Limits(max_percent_namespace=25), open_fault(), "the limit is 1 fault at a time (25% of 7 pods in namespace shop), and 1 other fault is active (max_percent_namespace)"),
         (Limits(cooldown=HOUR), attempt(ago=HOUR / 2), f"the last fault in {WEB} started 30 min ago, and the cooldown is 1 h, until Wed 2026-03-04 13:30 CET (cooldown)"),
@@ -138,7 +142,7 @@ def test_of_a_workload_max_percent_counts_the_pods_that_stop() -> None:
         )
 
     five = Health(True, 5, 5, "")
-    assert f"2 may be stopped at a time (40% of 5 pods in {WEB}); this fault stops 2, and 0 other faults" in allowed(
+    assert f"2 of 5 pods in {WEB} may be stopped at a time (40%); this fault stops 2, and 0 other faults" in allowed(
         restart(2, five)
     )
     assert "this fault stops 3, and 0 other faults are active" in denied(restart(3, five))
@@ -161,14 +165,15 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
         return check(Limits(max_percent=percent), *recent, **more)
 
     verdict = drain(4, 5)
-    assert denied(verdict) == f"this fault stops 4 of 5 pods in {WEB}, and the limit of 34% allows only 1 (max_percent)"
+    assert denied(verdict) == f"this fault stops 4 of 5 pods in {WEB}, but the 34% limit allows only 1 (max_percent)"
     assert verdict.fix and verdict.fix.text == (
         f"spread the pods of {WEB} over more nodes or zones: only 1 may be stopped at a time"
     )
     assert allowed(drain(3, 10)).endswith("; each affected group stays within the limit of 34% (max_percent)")
     verdict = drain(3, 10, 34, open_fault("uid-web-9", WEB))
     assert denied(verdict) == (
-        f"this fault stops 3 of 10 pods in {WEB}, 1 other fault is active there, and the limit of 34% allows only 3 (max_percent)"
+        f"this fault stops 3 of 10 pods in {WEB} while 1 other fault is active there, "
+        "but the 34% limit allows only 3 (max_percent)"
     )
     assert verdict.fix and verdict.fix.change == "wait"
     assert allowed(drain(3, 10, 34, open_fault("uid-web-1", WEB))), "the same pod, not another one"

@@ -209,7 +209,7 @@ def test_a_segment_of_zones_alone_is_not_called_missing() -> None:
         (Segment(namespaces=("sh*", "!shop")), pod(), "namespace shop is not in segment.namespaces (sh*, !shop)"),
         (Segment(namespaces=("*",)), node(), "the target is not namespaced, so it is not in segment.namespaces (*)"),
         (Segment(version="v=2.*"), pod(labels={"v": "20.1"}), "v=20.1 is not in segment.version (v=2.*)"),
-        (Segment(version="v=2.*"), pod(), "the target has no label v, so it is not in segment.version (v=2.*)"),
+        (Segment(version="v=2.*"), pod(), "the target has no v label, so it is not in segment.version (v=2.*)"),
         (Segment(percent=1, salt="x"), pod(), "the target is outside the 1% selected by segment.percent, salt x"),
         (Segment(zones=("eu-1a",)), pod(facts={"places": {"zone": ["eu-1a", "b"]}}), "zone b is not in segment.zones (eu-1a)"),
         (Segment(zones=("*",)), pod(facts={"places": {"zone": []}}), "the target has no zone, so the target is not in segment.zones (*)"),
@@ -294,7 +294,7 @@ def test_clocks_that_differ_deny() -> None:
     assert "is 5.5 s behind" in denied(check(-5.5), final=True)
     assert allowed(check(7.0, doubt=2.0)), "the answer took 4 s"
     assert "took 12 s to respond" in denied(check(0.0, doubt=6.0), final=True)
-    assert "was last read 61 s ago; the limit is 60 s" in denied(check(0.0, read_ago=61), final=True)
+    assert "was taken 61 s ago; the limit is 60 s" in denied(check(0.0, read_ago=61), final=True)
     for identity, reason in ((CLUSTER, "sent no Date header"), (None, "is unknown")):
         assert reason in denied(SkewGuard()(scene(identity=identity)), final=True)
     assert denied(SkewGuard()(scene(proxy()))), "not final: another toxiproxy may have a clock"
@@ -302,7 +302,7 @@ def test_clocks_that_differ_deny() -> None:
 
 def test_a_halt_denies_everything_and_says_who_set_it() -> None:
     guard = HaltGuard()
-    assert allowed(guard(scene())) == "no halt is set"
+    assert allowed(guard(scene())) == "no halt is in effect"
     verdict = guard(scene(halt=Halt("ada", "the shop is on fire", NOW)))
     assert denied(verdict, final=True) == "halted by ada at 2026-03-04 12:00 UTC: the shop is on fire"
     assert verdict.fix and verdict.fix.text.endswith("is resolved, run `simian resume --reason TEXT` to lift the halt")
@@ -336,8 +336,8 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert verdict.fix and verdict.fix.value == "simian revert run-uid-x --force --reason TEXT"
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
-    assert "the stuck faults involve other fault kinds and workloads" in allowed(guard(scene(recent=[stuck(cart)])))
-    assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "there are no unresolved revert failures"
+    assert "no stuck fault has the same kind or workload as this one" in allowed(guard(scene(recent=[stuck(cart)])))
+    assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "no fault is stuck after a failed revert"
     nodes = (node("n1"), node("n2"))
     assert denied(guard(scene(nodes[0], "node-taint", recent=[stuck("", target="uid-n2")], peers=nodes)))
 
@@ -362,13 +362,13 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     guard, cart = RecoveryGuard(), "shop/Deployment/cart"
     verdict = guard(scene(recent=[failed_run()]))
     assert denied(verdict) == (
-        "faults in shop/Deployment/web have been blocked since 2026-01-23 12:00:00 UTC, because run run-uid-x "
+        "faults on shop/Deployment/web have been blocked since 2026-01-23 12:00:00 UTC, because run run-uid-x "
         "(pod-evict on pod uid-x) failed: 1 of 4 pods are ready. "
-        "To allow faults again, check that the workload is healthy and record the cause"
+        "To allow faults again, check that the workload is healthy, then record the cause of the failure"
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "the failed runs awaiting analysis (1) affected only other workloads" in allowed(
+    assert "only other workloads have failed runs awaiting analysis (1 in total)" in allowed(
         guard(scene(recent=[failed_run(cart)]))
     )
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"
@@ -376,7 +376,7 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     drain = failed_run("", "uid-n1", also_stopped=(WEB,))
     for target in (pod(), node("n1")):
         assert denied(guard(scene(target, recent=[drain]))).startswith(
-            f"faults in pod uid-n1, {WEB} have been blocked since "
+            f"faults on pod uid-n1, {WEB} have been blocked since "
         )
     assert allowed(guard(scene(node("n2"), recent=[drain]))), "a target without a group is stopped alone"
 

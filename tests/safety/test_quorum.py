@@ -141,7 +141,7 @@ def drain(*names: str, guard: QuorumGuard = GUARD, **more: Any) -> Verdict:
 def test_each_group_must_do_without_all_its_pods_on_a_node() -> None:
     assert (
         allowed(drain("web-1", "web-2", "web-3"))
-        == "every workload would still have enough ready replicas (1 affected)"
+        == "every affected workload (1 in total) would still have enough ready replicas"
     )
     assert "are ready, this fault stops 4, and 1 must stay" in denied(drain("web-1", "web-2", "web-3", "web-4"))
     assert f"1 of 1 pods of {CART} are ready, and the group has no other pod" in denied(drain("web-1", "cart-1"))
@@ -153,7 +153,7 @@ def test_each_group_must_do_without_all_its_pods_on_a_node() -> None:
         == "PDB: 1 allowed; this fault stops 2 at the same time"
     )
     stays = [pod(facts={"terminating": True}), pod(facts={"phase": "Failed"}), pod(group="")]
-    assert allowed(drain(blast_radius=stays, group_health={})).endswith("(0 affected)")
+    assert allowed(drain(blast_radius=stays, group_health={})).startswith("every affected workload (0 in total)")
 
 
 def test_if_only_some_pods_stop_the_worst_case_counts() -> None:

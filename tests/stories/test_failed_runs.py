@@ -89,7 +89,7 @@ def test_remedies_are_open_until_somebody_closes_them(shop: Shop) -> None:
 
     with shop.app() as app:
         run = run_monkey(app, "pods").run.id
-    assert "has no remedies yet" in simian(shop, "analyse", run, "--done", "1").stderr
+    assert "has not been analysed yet" in simian(shop, "analyse", run, "--done", "1").stderr
     recorded = simian(shop, "analyse", run, typed="no room\nadd a node\nann\nno alert\nadd an alert\nbob\n\n")
     assert f"simian analyse {run} --done NUMBER" in recorded.stdout
     for mistake in (["--done", "1", "--done", "3"], ["--done", "1", "--template"], ["--reason", "merged"]):

@@ -125,7 +125,7 @@ def test_a_day_is_not_taken_over_from_a_leader_that_cannot_be_seen(shop: Shop, m
     shop.configure(EVICT_PODS)
     with leading_day(shop, ASKING, EVICT) as team:
         team.waits(2)
-        with pytest.raises(UsageError, match="may still be running it"):
+        with pytest.raises(UsageError, match="may still be running"):
             gameday(shop.folder / "day.yaml", config=shop.config)
 
 
@@ -135,7 +135,7 @@ def test_two_people_at_terminals(shop: Shop) -> None:
     with terminal(shop.folder, "gameday", "day.yaml") as ann:
         ann.shows("Enter Continue with step 2 s Skip step 2 r Repeat step 1")
         with terminal(shop.folder, "gameday", "day.yaml") as bob:
-            bob.shows("Ctrl-C does not stop the game day")
+            bob.shows("Ctrl-C does not stop it")
             bob.shows("Step 1: passed.")
             bob.shows("Continue with step 2")
             bob.type("\n")
@@ -173,7 +173,7 @@ def test_machines_that_share_a_server_share_the_leader(shop: Shop, postgres: Pos
         with terminal(shop.folder, "gameday", "day.yaml") as ann:
             ann.shows("Continue with step 2")
             with terminal(folder, "gameday", "day.yaml") as bob:
-                bob.shows("only watches")
+                bob.shows("only watching")
                 ann.process.kill()
                 bob.shows("is no longer running")
         day = log.unfinished(plan)

@@ -115,7 +115,7 @@ def test_an_object_that_was_refused_does_not_start_when_its_monkey_is_released_l
         ("monkeys: [nodes]", "nodes injects node-cordon, which affects a whole node"),
         ("monkeys: [hog]", "hog injects cpu-hog, which affects a whole node"),
         ("monkeys: [pod]", "unknown monkey 'pod'; did you mean pods?"),
-        ("probes: {a: {node_pressure: true}}", "the probe refers to the fault's target"),
+        ("probes: {a: {node_pressure: true}}", "a game day probe has no target, so it cannot refer"),
         (
             """probes: {a: {prometheus: "http://p", query: 'up{pod="$name"}', min: 1}}""",
             r"only the placeholder \$namespace",
@@ -265,7 +265,7 @@ def test_one_day_runs_in_a_namespace_and_so_many_in_the_fleet(team: Team, bank: 
         team.wait("Waiting")
         team.apply(DENIED, name="second")
         bank.apply({"monkey": "pods"})
-        team.wait("Pending", "second", saying="the running game day in this namespace")
+        team.wait("Pending", "second", saying="another game day in this namespace")
         bank.wait("Pending", saying="the fleet runs at most 1 at a time")
         team.order("stop")
         theirs, second = bank.wait(), team.wait(name="second")

@@ -137,7 +137,7 @@ def test_forecasts_say_that_the_agent_has_another_configuration(shop: Shop, caps
             config = laptop(shop, *changes)
             plan(config=config, days=1)
             why(["shop/web"], config=config)
-            assert capsys.readouterr().err.count("your file differs in monkeys") == 2 * len(changes)
+            assert capsys.readouterr().err.count("your file has different settings for monkeys") == 2 * len(changes)
 
 
 @pytest.mark.parametrize("as_gameday", [False, True])

@@ -275,4 +275,4 @@ def test_check_says_what_is_watched_and_what_would_follow(
         in said
     )
     assert "Argo Rollouts is not installed" in said
-    assert "has the owner" not in said
+    assert "targets is owned by" not in said

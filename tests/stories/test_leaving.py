@@ -143,7 +143,7 @@ def test_an_agent_that_does_not_stop_keeps_everything_as_it_is(fleet: Fleet, mon
 
 
 def test_a_fleet_outside_a_cluster_has_nothing_to_leave(shop: Shop) -> None:
-    with pytest.raises(ConfigError, match="stores nothing in a cluster"), open_uninstaller(read_config(shop.config)):
+    with pytest.raises(ConfigError, match="has no Kubernetes objects"), open_uninstaller(read_config(shop.config)):
         pass
 
 

@@ -174,7 +174,10 @@ def test_a_node_is_kept_if_too_many_pods_of_one_workload_run_there(shop: Shop, f
     shop.configure(monkey("nodes", fault, hold="1h"), budget="cooldown: 0s, max_percent: 34")
     with shop.app() as app:
         denied = denials(run_monkey(app, "nodes", only=shop.get("Node", "n1")["metadata"]["uid"]))
-        reason = f"this fault stops {stopped} of 9 pods in shop/Deployment/till, and the limit of 34% allows only 3 (max_percent)"
+        reason = (
+            f"this fault stops {stopped} of 9 pods in shop/Deployment/till, "
+            "but the 34% limit allows only 3 (max_percent)"
+        )
         assert denied["budget"] == reason
     assert shop.cordoned() == []
 

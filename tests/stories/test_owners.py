@@ -69,7 +69,7 @@ def test_why_names_the_owner_and_check_asks_about_owners_that_nobody_has(
     assert "owner (team-web) is notified of faults through notices[1]." in capsys.readouterr().out
     check(config=shop.config)
     asked = " ".join(capsys.readouterr().out.split())
-    assert "notices[2].owners: no selected target has the owner team-data" in asked
+    assert "notices[2].owners: none of the selected targets is owned by team-data" in asked
     assert "notices[1].owners" not in asked
 
 

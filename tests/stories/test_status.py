@@ -197,7 +197,7 @@ def test_a_running_game_day_says_which_step_comes_next(shop: Shop, capsys: pytes
 
 def test_a_game_day_whose_process_died_does_not_run(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     day = kill_in_step_two(shop, "{monkey: pods, target: shop/web}", "{fault: node-cordon, target: node node-c}")
-    assert f"game day {day} was interrupted in step 2 of 2: last activity at" in printed(shop, capsys)
+    assert f"game day {day} was interrupted during step 2 of 2: last activity at" in printed(shop, capsys)
     next(shop.folder.glob("simian.db.day-*")).unlink()  # as seen from another machine
     assert "the game day may no longer be running" in printed(shop, capsys)
     status(config=shop.config, as_json=True)

@@ -88,7 +88,7 @@ class WithoutMark(ServiceCut):
         self.port.patch(fault.target, [{"op": "add", "path": LABEL_PATH, "value": VALUE}])
 
 
-@fails("write_ahead", "valid signature for the target")
+@fails("write_ahead", "correctly signed fault mark for the target")
 class WrongMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         super().inject(fault, replace(mark, mac="0" * len(mark.mac)))
@@ -283,7 +283,7 @@ class RaisesOtherErrors(ServiceCut):
             raise RuntimeError("the platform did not answer") from error
 
 
-@fails("timeouts", "which implies no change")
+@fails("timeouts", "meaning nothing changed")
 class RefusesTheUnknown(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         try:

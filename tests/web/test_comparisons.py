@@ -39,7 +39,7 @@ def test_a_harmless_release_passes_once_enough_of_it_was_seen(judge: Judge) -> N
     assert judge.after(3 * MINUTE)["verdict"] == "inconclusive"
     answer = judge.after(2 * MINUTE)
     assert (answer["verdict"], answer["score"], answer["samples"]) == ("pass", 100, 18)
-    assert answer["summary"] == "pass: 2 of 2 metrics are within their thresholds over 18 samples"
+    assert answer["summary"] == "pass: 2 of 2 metrics are within their thresholds, based on 18 samples"
     assert {metric["name"]: metric["status"] for metric in answer["metrics"]} == {"latency": "ok", "errors": "ok"}
 
 
@@ -225,7 +225,7 @@ def test_the_server_ends_without_waiting_for_an_answer(tmp_path: Path) -> None:
         (("secret: SECRET", "secret: a/b"), "simian.yaml:5 comparisons.web.secret: must consist of 16 to 200 letters"),
         (
             ("secret: SECRET", "last: 2m"),
-            "comparisons.web.last: 2 min is too short to cover `warm_up` and collect enough samples; use 5 min or more",
+            "comparisons.web.last: 2 min is too short to collect enough samples after `warm_up`; use 5 min or more",
         ),
         (("secret: SECRET", "control: [a]"), "comparisons.web.control: `control` cannot be used with `prometheus`"),
         (("cart:", "My Cart:"), "simian.yaml:9 comparisons.My Cart: this name cannot be used in a URL"),

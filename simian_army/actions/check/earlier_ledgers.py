@@ -40,9 +40,7 @@ class ForgottenLedger(Value):
 
     def __str__(self) -> str:
         if not self.place.startswith(SQLITE):
-            return (
-                f"the configured ledger is empty, but the file {self.place} shows that another ledger was used before"
-            )
+            return f"the configured ledger is empty, but the file {self.place} was left behind by a previous ledger"
         return (
             f"the previous ledger, {self.place}, has {' and '.join(self.in_force) or 'events'} that the "
             "current ledger lacks"

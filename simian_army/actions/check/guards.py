@@ -62,7 +62,7 @@ def check_calendars(guards: Sequence[Guard], clock: Clock) -> Iterator[Evidence]
             if early:
                 detail = (
                     f"blackout: {feed}: {early}. End times are exclusive, which may leave a gap in the blackout; "
-                    "should the event end a minute later?"
+                    "consider extending the event by one minute"
                 )
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
 
@@ -92,7 +92,7 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
         found = {str(scene.fault.target): probes.cannot_compare(scene) for scene in _scenes(context, entries[name])}
         problems = [f"{target}: {problem.removeprefix(f'{JUDGE}: ')}" for target, problem in found.items() if problem]
         if problems:
-            count = f"{len(problems)} of {len(found)} workloads cannot be evaluated, so faults on them are denied"
+            count = f"faults are denied on workloads whose metrics cannot be compared ({len(problems)} of {len(found)})"
             yield Evidence(holds=False, detail=f"the judge for {name}: {count}; {problems[0]}")
         elif found:
             checked = f"can compare affected and unaffected replicas (workloads checked: {len(found)})"

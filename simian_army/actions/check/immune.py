@@ -67,7 +67,7 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
     """Describe what the agent does when a rollout fails."""
     hook = responder.hook
     if not (responder.rollback or hook):
-        return "a failing rollout is only reported: set `immune.rollback` or `immune.hook` to roll it back"
+        return "failing rollouts are reported; to also roll them back, set `immune.rollback` or `immune.hook`"
     what = f"passed to {hook}"
     if responder.rollback:
         what = f"rolled back (or {what if hook else 'only reported'} if a GitOps tool manages the workload)"
@@ -85,7 +85,9 @@ def _left_out(workloads: RevisionReader) -> Iterator[Evidence]:
         name = "Argo Rollouts" if kind == ARGO else f"{find_kind(kind).name}s"
         yield Evidence(holds=False, detail=f"immune: cannot watch {name} (other kinds are still watched): {why}")
     if ARGO not in workloads.left_out and not workloads.has_argo():
-        yield _note("immune: Argo Rollouts is not installed; Deployments, StatefulSets and DaemonSets are watched")
+        yield _note(
+            "immune: Argo Rollouts is not installed, so only Deployments, StatefulSets and DaemonSets are watched"
+        )
 
 
 def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequence[Target]) -> Iterator[Evidence]:

@@ -21,7 +21,7 @@ def check_notices(context: Context, *, send: bool) -> Iterator[Evidence]:
     loaded = context.loaded
     subscriptions = subscriptions_of(loaded, lambda _result: None, context.clock)
     if not subscriptions:
-        advice = "add `notices` to the configuration to be notified when a run fails"
+        advice = "to be notified when a run fails, add `notices` to the configuration"
         yield Evidence(holds=not send, detail=f"notices: none configured; {advice}", facts={NOTE: True})
         return
     try:

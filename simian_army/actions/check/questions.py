@@ -159,7 +159,7 @@ def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[Odd
     for number, section in enumerate(loaded.settings.notices):
         for pattern in section.owners:
             if not pattern.startswith("!") and not is_any_of(owners, (pattern,)):
-                message = f"no selected target has the owner {pattern}"
+                message = f"none of the selected targets is owned by {pattern}"
                 suggestion = f"check the name, or add the label {OWNER}={pattern} to a workload or namespace"
                 yield f"notices[{number}].owners", message, suggestion
 
@@ -266,7 +266,7 @@ def _about_blackouts(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) 
             first = today + (weekday - today.weekday()) % 7 * DAY
             if not covering_windows(guard.windows, datetime.combine(first, time(0), guard.zone), guard.zone):
                 message = (
-                    f"{first:%A} before {night.end:%H:%M} is not in a blackout: "
+                    f"no blackout covers {first:%A} before {night.end:%H:%M}: "
                     "an overnight window applies only to nights that start on a listed weekday"
                 )
                 yield f"{key}.weekdays", message, f"add {first - DAY:%a}".lower()
@@ -297,7 +297,7 @@ def _about_last_minutes(loaded: LoadedConfig) -> Iterator[OddSetting]:
             if daily.meant_end:
                 is_whole_day = (daily.start, daily.meant_end) == (time(0), "24:00")
                 suggestion = (
-                    "omit the window to cover the whole day" if is_whole_day else f"did you mean {daily.meant_end}?"
+                    "to cover the whole day, omit the window" if is_whole_day else f"did you mean {daily.meant_end}?"
                 )
                 yield key, f"{daily} excludes the minute {daily.end:%H:%M}", suggestion
 
@@ -322,7 +322,7 @@ def _about_holidays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -
             part = min(part for names in days.values() for part in names)
             yield (
                 key,
-                f"{section.country} covers only national holidays. These regional holidays {are}: {listed}",
+                f"`country: {section.country}` covers only national holidays. These regional holidays {are}: {listed}",
                 f"set a region, as in {{country: {section.country}, subdivision: {part}}}, or set `subdivision: none`",
             )
 

@@ -34,7 +34,7 @@ def limits_on_reach(
     per_run, per_day = _demand(monkey, len(sizes), context)
     needs = f"{monkey.name} must inject {{}} to cover {counted(len(sizes), 'eligible workload')}, but the limit is {{}}"
     spread = (
-        "run the monkey more often" if monkey.each_group else "spread the faults over frequent runs with `each_group`"
+        "run the monkey more often" if monkey.each_group else "use `each_group` to spread the faults over more runs"
     )
     for key, budget in (("safety.budget", settings.safety.budget), (f"monkeys[{number}].budget", monkey.budget)):
         for name, limit in (("concurrent", budget.concurrent), ("per_hour", budget.per_hour)):

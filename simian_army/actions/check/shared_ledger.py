@@ -79,7 +79,7 @@ def _other_writers(
             yield Evidence(holds=True, detail=str(detail), facts={ASKED: True})
         else:
             yield _problem(
-                loaded, found, f"{ADVICE}. If this {noun} replaced {writer}, this error clears after the next run"
+                loaded, found, f"{ADVICE}. If this {noun} replaced {writer}, the next run will clear the error"
             )
 
 

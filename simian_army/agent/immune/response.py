@@ -262,7 +262,9 @@ def _check_no_flagger(cluster: Kubernetes, rollout: Rollout) -> None:
     primary = cluster.find_by_name(workload.kind, workload.scope, f"{workload.name}-primary") or {}
     for owner in items_at(primary, "metadata.ownerReferences"):
         if owner.get("kind") == "Canary":
-            raise Refused(f"Flagger Canary {owner.get('name')} manages this workload: redeploy the previous version")
+            raise Refused(
+                f"Flagger Canary {owner.get('name')} manages this workload: to roll back, redeploy the previous version"
+            )
 
 
 def _check_no_operator(*objects: Json) -> None:

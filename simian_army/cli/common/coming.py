@@ -130,7 +130,7 @@ def _game_day_text(found: OpenDay, now: datetime, zone: tzinfo) -> str:
     step, since = f"step {found.step} of {len(day.planned)}", output.near(found.since, now, zone)
     if found.is_running is False:
         heard = output.with_distance(found.last_heard, now, zone)
-        where = f"before {step}" if found.pause_until or day.wait else f"in {step}"
+        where = f"before {step}" if found.pause_until or day.wait else f"during {step}"
         return f"{about} was interrupted {where}: last activity at {heard}"
     if day.wait and day.wait.what != FOR_TIME:
         until = output.near(day.wait.until, now, zone)

@@ -46,7 +46,7 @@ class Countdown(Struct):
 
     def show_approval(self, until: datetime) -> None:
         """Show how much longer the command will wait for an approval."""
-        self.show(Wait("waiting for an approval", until))
+        self.show(Wait("waiting for approval", until))
 
     def show(self, wait: Wait | None, then: str = "", short_then: str = "") -> None:
         """Update the countdown line. Call this repeatedly while waiting.

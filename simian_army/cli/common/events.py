@@ -179,7 +179,7 @@ def print_denied(summary: SummaryData, *, with_change: bool = True) -> None:
 
 def print_how_to_include(indent: int = 2) -> None:
     """Suggest `simian why`, which explains why a target is not eligible."""
-    remedy(simian("why TARGET"), "To see how to make another target eligible", indent)
+    remedy(simian("why TARGET"), "To find out why a target is not eligible", indent)
 
 
 def _print_excluded(summary: SummaryData) -> None:

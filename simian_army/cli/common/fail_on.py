@@ -33,8 +33,8 @@ FailOnOption = Annotated[
     FailOn | None,
     typer.Option(
         "--fail-on",
-        help="Exit with code 1 if the target (or the monkey, if no target is given) has an unanalysed failure "
-        "or a stuck fault. If set to not-tested, also exit with code 1 if nothing was tested.",
+        help="Exit with code 1 if the target (or the monkey, if no target is given) has a failed run awaiting "
+        "`simian analyse` or a fault that could not be reverted. With not-tested, also fail if nothing was tested.",
     ),
 ]
 

@@ -152,7 +152,7 @@ class Screen(Struct):
         elif what == NOTED:
             self.announce(NoteData.of(event).note)
         elif what == WAITS and (waits_for := WaitData.of(event).waits_for) != FOR_TIME:
-            awaited = "the halt to be lifted and an operator to confirm" if waits_for == FOR_RESUME else "an operator"
+            awaited = "the halt to be lifted, then for confirmation" if waits_for == FOR_RESUME else "an operator"
             self.announce(f"waiting for {awaited} ({data.why}); next step: {day.title(data.number)}")
         elif what == DAY_STARTED and DayStartData.of(event).is_resumed:
             self.announce(f"{event.actor} resumed the game day after an interruption")

@@ -160,7 +160,7 @@ class Seat(Struct):
 def watch_day(screen: Screen, day_id: str) -> int:
     """Follow a game day that another process is running, from its start. Return the game day's exit code."""
     day = GameDayLog(screen.context.ledger, screen.context.event_factory).read(day_id)
-    remark = f"{day.leader} is running the game day; this command only watches, and Ctrl-C does not stop the game day"
+    remark = f"{day.leader} is running the game day; you are only watching, so Ctrl-C does not stop it"
     if screen.as_json:
         screen.announce(f"{day.id}: {remark}")
     return Seat.take(screen, day_id, f"{day.leader} ran it" if day.result else remark).watch()

@@ -31,7 +31,7 @@ ConfigFiles = Annotated[
         "--config",
         metavar="PATH",
         envvar=CONFIG_VARIABLE,
-        help="The configuration file. For several fleets, repeat the option or specify a folder of files.",
+        help="The configuration file. To use several fleets, repeat this option or specify a folder.",
     ),
 ]
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]

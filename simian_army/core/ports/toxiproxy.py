@@ -88,12 +88,12 @@ _delay = partial(Param, int, least=0, most=60_000, unit="milliseconds")
 _amount = partial(Param, int, least=0, most=1_000_000_000)
 
 PARAMS: Mapping[str, Param] = {
-    "latency": _delay("added delay; defaults to 200, or to 0 if another toxic is set"),
+    "latency": _delay("delay to add. The default is 200 if no other toxic is set, and 0 otherwise"),
     "jitter": _delay("random variation of the delay", default=0),
-    "bandwidth": _amount("maximum rate per connection", least=1, unit="KB/s"),
-    "timeout": _delay("drop all data, and close the connection after this time; 0 keeps it open until the fault ends"),
+    "bandwidth": _amount("maximum data rate per connection", least=1, unit="KB/s"),
+    "timeout": _delay("how long to drop all data before closing the connection; 0 drops data until the fault ends"),
     "reset": _delay(
-        "reset the connection this long after data arrives. Cannot be combined with a `toxicity` below 1",
+        "when data arrives, reset the connection after this delay. Cannot be combined with a `toxicity` below 1",
         most=1_000,  # toxiproxy cannot remove the toxic while it waits
     ),
     "slow_close": _delay("delay before the connection closes", least=1),
@@ -101,7 +101,7 @@ PARAMS: Mapping[str, Param] = {
     "slice_variation": _amount(
         "random variation of the packet size; must be less than `slice_size`; defaults to 0", unit="bytes"
     ),
-    "slice_delay": _delay("delay between the split packets; defaults to 0"),
+    "slice_delay": _delay("delay between packets when `slice_size` is set; defaults to 0"),
     "data_limit": _amount("close the connection after this much data is transferred", unit="bytes"),
     "stream": Param(
         str,
@@ -112,7 +112,7 @@ PARAMS: Mapping[str, Param] = {
     # 0 is rejected: toxiproxy servers disagree on whether it means no connections or all of them.
     "toxicity": Param(
         float,
-        "fraction of connections that are affected, chosen independently for each toxic and direction",
+        "fraction of connections to affect; connections are chosen independently for each toxic and direction",
         default=1.0,
         above=0,
         most=1,

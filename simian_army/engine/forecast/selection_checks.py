@@ -67,7 +67,8 @@ class EmptyModeCheck(Value):
         """
         by_hand = scene.now <= self.now
         suffix = "; you can still run the monkey with --target" if by_hand else ", as percentages are rounded down"
-        return Verdict(self.name, by_hand, f"the monkey's mode selects 0 of {self.eligible} eligible targets{suffix}")
+        reason = f"the monkey's `mode` setting selects 0 of {self.eligible} eligible targets{suffix}"
+        return Verdict(self.name, by_hand, reason)
 
 
 class DryRunCheck(Value):
@@ -92,7 +93,7 @@ class DryRunCheck(Value):
         )
         if self.monkey:
             subject = f"monkey {self.monkey}"
-            change = f"set `dry_run: false` for {subject} to let it inject real faults"
+            change = f"set `dry_run: false` on {subject} so that it injects real faults"
         if self.also:
             change = f"{self.also}; then {change}"
         reason = f"dry run: {subject} selects targets, checks every guard and logs the result, but injects nothing"

@@ -118,7 +118,7 @@ class AsgSuspend(Value):
             self.port.unmark(fault.target, mark)
             steps.append("mark removed")
             return None
-        unchanged = "nothing to undo: this run has left no suspended processes or tags on the group"
+        unchanged = "nothing to undo: the Auto Scaling group has no tags or suspended processes from this run"
         detail = f"{', '.join(steps)} (verified)" if steps else unchanged
         return Evidence(holds=True, detail=detail, facts={"suspended": suspended})
 

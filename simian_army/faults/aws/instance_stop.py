@@ -93,12 +93,13 @@ class InstanceStop(Value):
     hides_target: ClassVar[bool] = True  # stopped instances are not candidates for other faults
     restores: ClassVar[tuple[str, ...]] = ("State.Name", "Tags")
     without_agent: ClassVar[str] = (
-        f"AWS starts the instance 2 min after the deadline if `platforms.aws.scheduler_role` is set; otherwise {STAYS}"
+        "AWS starts the instance 2 min after the fault is due to end, if `platforms.aws.scheduler_role` is set; "
+        f"otherwise {STAYS}"
     )
     params: ClassVar[Params] = {
         "accept": Param(
             list[str],
-            f"side effects to accept; none by default. Accept `{_CUSTOMER_KEY}` if both the agent and `scheduler_role` "
+            f"side effects to accept; none by default. Add `{_CUSTOMER_KEY}` only if the agent and `scheduler_role` "
             "have `kms:CreateGrant` on the volumes' KMS keys",
             default=[],
             choices=RISKS,
@@ -366,7 +367,8 @@ def _refusal(obj: Json) -> str:
         return f"a {lifecycle} instance might not start again after it is stopped"
     if obj.get("RootDeviceType") != "ebs":
         return (
-            f"the root device is {obj.get('RootDeviceType') or 'unknown'}, but only EBS-backed instances can be stopped"
+            f"the root device type is {obj.get('RootDeviceType') or 'unknown'}, "
+            "but only EBS-backed instances can be stopped"
         )
     node = node_refusal(obj)
     return f"the instance is {node}" if node else ""

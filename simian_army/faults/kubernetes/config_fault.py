@@ -43,7 +43,7 @@ class ConfigFault(KeyFault):
         "key": KEY,
         "change": replace(
             CHANGE,
-            meaning=f"{CHANGE.meaning}. `dns` replaces host names with a nonexistent one. It recognises URLs, "
+            meaning=f"{CHANGE.meaning}. `dns` substitutes a nonexistent host for each host name in URLs, "
             "HOST:PORT pairs, and values that consist only of host names",
             choices=(*CHANGE.choices, "dns"),
         ),

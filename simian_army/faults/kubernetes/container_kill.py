@@ -44,7 +44,7 @@ class ContainerKill(MomentaryFault):
     params = {"container": CONTAINER}
     undo = {
         "container": "name of the container",
-        "restarts": "the container's restart count before the fault, used to detect the effect",
+        "restarts": "the container's restart count before the fault, used to detect a new restart",
         "grace": "the pod's grace period in seconds, which is added to the time allowed for the restart",
     }
     permissions = EXEC_PERMISSIONS

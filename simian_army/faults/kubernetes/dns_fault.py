@@ -32,7 +32,7 @@ class DnsFault(SettingFault):
     params = {
         "to": Param(str, "host name to point the Service to; by default a nonexistent host", default=UNKNOWN_HOST)
     }
-    undo = {"name": "the original host", "to": "the host that the fault sets", "owners": OWNERS}
+    undo = {"name": "the original host", "to": "the replacement host", "owners": OWNERS}
     permissions = (*allow("get,list,patch", "services"), *allow("list", "pods"))
     revert_permissions = allow("get,patch", "services")
 

@@ -49,13 +49,13 @@ class HogFault(KubernetesFault):
     target_kind = "pod"
     degrades = True
     without_agent = (
-        f"`activeDeadlineSeconds` stops the pod {SPARE_SECONDS} s after the fault should end; "
+        f"`activeDeadlineSeconds` stops the pod {SPARE_SECONDS} s after the fault's scheduled end; "
         "the stopped pod remains until deleted"
     )
     params = {"image": Param(str, "container image; must include sh, dd and sleep", default="busybox:1.37")}
     undo = {
-        "struck": "the fault's target, needed to verify the signature in the fault's annotation",
-        "bearers": "the kind/namespace/name of the pod that the fault creates and annotates",
+        "struck": "the target, stored so that the fault's signed annotation can be verified",
+        "bearers": "the pod that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = allow("get,list,create,delete", "pods")
     revert_permissions = allow("get,delete", "pods")

@@ -49,7 +49,7 @@ class JobSuspend(FieldFault):
         job = read_unmarked(self.port, fault)
         if value_at(job, _SUSPEND) is True:
             raise Refused(
-                f"{fault.target} is already suspended, so the revert would resume a Job that should stay suspended"
+                f"{fault.target} is already suspended; reverting the fault would resume the Job unintentionally"
             )
         conditions = _conditions(job)
         if not _FINISHED.isdisjoint(conditions):

@@ -143,7 +143,7 @@ class NodeTaint(KubernetesFault):
         key, effect = taint["key"], taint["effect"]
         if (key, effect) in [(present.get("key"), present.get("effect")) for present in _taints(node)]:
             raise Refused(
-                f"{fault.target} already has the taint {key}:{effect}, and the revert would wrongly remove it"
+                f"{fault.target} already has the taint {key}:{effect}, which would be lost when the fault is reverted"
             )
         return node
 
@@ -159,7 +159,8 @@ class NodeTaint(KubernetesFault):
         if staying:
             detail = f"{left} of {left + len(staying)} pods evicted, {len(staying)} remaining: {count_groups(staying)}"
             return Evidence(holds=False, detail=detail, under_way=True)
-        return Evidence(holds=True, detail=f"{left} of {len(pods)} pods evicted, {len(pods) - left} with a toleration")
+        detail = f"{left} of {len(pods)} pods evicted, {len(pods) - left} tolerating the taint"
+        return Evidence(holds=True, detail=detail)
 
 
 _TOLERATIONS = "spec.tolerations"

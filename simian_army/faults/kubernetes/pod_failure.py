@@ -36,12 +36,12 @@ class PodFailure(KubernetesFault):
     target_kind = "pod"
     restores = ("spec.containers",)
     params = {
-        "container": Param(str, "name of the container; by default all containers except init containers"),
-        "image": Param(str, "image to set; by default an image that does not exist", default=MISSING_IMAGE),
+        "container": Param(str, "container whose image is replaced; defaults to all containers except init containers"),
+        "image": Param(str, "replacement container image; defaults to one that does not exist", default=MISSING_IMAGE),
     }
     undo = {
         "images": "the original image of each changed container, by container name",
-        "image": "the image that the fault sets",
+        "image": "the replacement image used during the fault",
         "restarts": "each container's restart count before the fault, used to detect that the container has stopped",
         "grace": "the pod's grace period in seconds, added to the time allowed for the fault to take effect",
     }
@@ -67,7 +67,7 @@ class PodFailure(KubernetesFault):
         containers = {str(container.get("name")): container for container in _containers(pod)}
         chosen = {name: container for name, container in containers.items() if wanted in (None, "", name)}
         if not chosen:
-            raise Refused(f"{fault.target} has no container {wanted}; available containers: {', '.join(containers)}")
+            raise Refused(f"{fault.target} has no container named {wanted}; available: {', '.join(containers)}")
         images = {name: str(container.get("image")) for name, container in chosen.items()}
         if image in images.values():
             raise Refused(f"a container in {fault.target} already has the image {image}; choose a different `image`")

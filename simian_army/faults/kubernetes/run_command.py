@@ -29,7 +29,7 @@ class RunCommand(MomentaryFault):
         "container": CONTAINER,
         "seconds": Param(
             int,
-            "how long to wait for the command to exit; it may keep running after this timeout",
+            "how long to wait for the command to exit; a command that times out may keep running",
             default=10,
             least=1,
             most=30,

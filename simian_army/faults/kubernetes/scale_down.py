@@ -152,7 +152,7 @@ class ScaleDown(FieldFault):
             )
             if new_replicas == 0 and _belongs_to_keda(autoscaler):
                 fix = "pause KEDA first by adding the annotation autoscaling.keda.sh/paused to the ScaledObject"
-                raise Refused(f"{fault.target}: KEDA (HPA {name}) would scale up from 0 automatically; {fix}")
+                raise Refused(f"{fault.target}: KEDA (HPA {name}) would scale the workload up from 0; {fix}")
             if 0 < new_replicas < minimum:
                 problem = f"HPA {name} would immediately scale back up from {new_replicas} to {minimum} replicas"
                 raise Refused(

@@ -50,7 +50,7 @@ class ZoneOutage(KubernetesFault):
     params = {
         "max_percent": Param(
             int,
-            "maximum percentage of the cluster's nodes that may be in the zone",
+            "deny the fault if the zone has more than this percentage of the cluster's nodes",
             default=34,
             least=1,
             most=100,
@@ -61,7 +61,7 @@ class ZoneOutage(KubernetesFault):
     undo = {
         **NodeDrain.undo,
         "zone": "the name of the zone",
-        "struck": "the fault's target, needed to verify the signature in the fault's annotation",
+        "struck": "the target, stored so that the fault's signed annotation can be verified",
         "bearers": "the UIDs of all nodes that the fault cordons and annotates",
         "annotated": "for each autoscaler annotation, the nodes that had it before the fault (indexes into `bearers`)",
     }
@@ -108,9 +108,7 @@ class ZoneOutage(KubernetesFault):
         nodes = self._nodes_of_zone(mark.undo["zone"])
         target = nodes.get(fault.target.id)
         if target is None or is_cordoned(target):
-            raise Refused(
-                f"{fault.target} was deleted, has left the zone, or has been cordoned since the safety checks ran"
-            )
+            raise Refused(f"{fault.target} was deleted, cordoned or moved out of the zone after the safety checks ran")
         # the target first: only its response shows whether anything was changed
         self.port.patch(fault.target, cordon_patch(self.port, target, mark))
         others = [nodes[uid] for uid in mark.undo[MARKED_OBJECTS] if uid != fault.target.id and uid in nodes]
@@ -160,7 +158,7 @@ class ZoneOutage(KubernetesFault):
     def _expect_small_zone(self, fault: Fault, zone: str, size: int, limit: int) -> None:
         total = len(self.port.find(Selector("node")))
         if size * 100 > limit * total:
-            problem = f"zone {zone} has {size} of {total} nodes, which exceeds max_percent ({limit} %)"
+            problem = f"zone {zone} has {size} of {total} nodes, which exceeds max_percent ({limit}%)"
             raise Refused(f"{fault.target}: {problem}")
 
     def _existing_nodes(self, uids: Sequence[str]) -> list[Target]:

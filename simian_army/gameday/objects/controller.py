@@ -291,7 +291,7 @@ class Controller(Struct):
         """Return why no game day can currently start in a namespace; empty if one can."""
         limits = self.limits
         if self.days.is_busy(namespace) or namespace in self._unended:
-            return "Waiting for the running game day in this namespace to end."
+            return "Waiting for another game day in this namespace to finish."
         if self.days.starts.in_last_hour(namespace, self.clock.now()) >= limits.per_hour:
             return f"Waiting: this namespace has reached its limit of {counted(limits.per_hour, 'game day')} per hour."
         if len(self.days.running) >= limits.at_once:

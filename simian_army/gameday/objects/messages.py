@@ -68,7 +68,7 @@ STATES: Mapping[str, str] = {
     SKIPPED: "the step was skipped",
     HALTED: "the step was interrupted by a halt",
     ONLY_DRY: "the game day's monkeys are in dry-run mode, so nothing was changed",
-    UNANSWERED: "the game day timed out while waiting for a user to continue it (`go-on`)",
+    UNANSWERED: "the game day timed out waiting for a user to send the `go-on` command",
 }
 
 

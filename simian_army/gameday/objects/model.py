@@ -61,7 +61,7 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     dry_run: Annotated[bool, Meta(description="Whether this is a dry run, which changes nothing.")] = False
     result: Annotated[str, Meta(description="The result: passed, failed, inconclusive or not tested.")] = ""
     day: Annotated[str, Meta(description="The ID of this GameDay's most recent run.")] = ""
-    step: Annotated[str, Meta(description="The latest step number and the total number of steps.")] = ""
+    step: Annotated[str, Meta(description="Progress through the steps, such as 2/5.")] = ""
     steps: Annotated[tuple[StepStatus, ...], Meta(description="The state of each step.")] = ()
     start_time: Annotated[str, Meta(description="When the game day started.")] = ""
     completion_time: Annotated[str, Meta(description="When the game day ended.")] = ""

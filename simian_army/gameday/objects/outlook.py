@@ -26,7 +26,7 @@ This happens at most once for each generation of the object.
 LATE = timedelta(minutes=2)
 """A scheduled run is skipped if it cannot start within this time."""
 
-BY_ORDER = "Use the `start` command in `status.commands` to run the game day"
+BY_ORDER = "Use the `start` command shown in `status.commands` to run the game day"
 
 
 class Known(Struct):
@@ -107,6 +107,6 @@ def _by_itself(spec: Spec, known: Known, past: Status, before: Status, now: date
     if past.result:
         return past, None
     if before.result:  # anyone waiting for the result has seen it and stopped watching
-        message = f"This GameDay was rejected when it was applied, so it will not start automatically. {BY_ORDER}."
+        message = f"This GameDay will not start automatically because it was rejected earlier. {BY_ORDER}."
         return Status(phase="Finished", message=message, result=NOT_TESTED), None
     return Status(), DueDay(APPLIED, spec.first)

@@ -23,7 +23,7 @@ ROLES = frozenset(
 Names such as ``web-canary`` and ``web-stable`` are reused in every rollout, so they cannot identify a release.
 """
 
-AGAIN = "this result replaces an earlier one for the same releases; if this is a new release, add --release NAME"
+AGAIN = "this result replaces an earlier one for the same pair of releases; use --release NAME for a new release"
 
 _WORD = re.compile(r"[a-z]+|[0-9]+")
 _NUMBERED = re.compile(r"release-([0-9]{1,9})")
@@ -103,7 +103,7 @@ def find_good(name: str, groups: tuple[str, str], names: Names, history: History
     if name in groups:
         return names.new if name == groups[0] else names.old
     hint = suggest(name, known) or f"the latest releases are {', '.join(known[-5:])}"
-    raise UsageError(f"cannot mark unknown release {quoted(name)} as good; {hint}")
+    raise UsageError(f"cannot mark {quoted(name)} as good: no such release; {hint}")
 
 
 def has_role(groups: tuple[str, str]) -> bool:

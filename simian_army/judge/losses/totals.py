@@ -252,9 +252,9 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     if past_since:
         parts.append(f"over the threshold since {past_since}")
     if status == "inconclusive" and found.low > allowed:
-        parts.append("this may be due to chance, because several metrics are compared")
+        parts.append("this may be due to chance: comparing several metrics makes false positives more likely")
     if since != chain.baseline:
-        parts.append(f"earlier changes are unknown, because {since} has no comparable result")
+        parts.append(f"changes up to {since} are not counted, because that release has no comparable result")
     reason = release_text("; ".join(parts))
     loss = Loss(metric.name, status, reason, since, point.difference, point.low, point.high, past_since)
     return _Total(loss, is_fatal)
@@ -270,7 +270,7 @@ def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_To
     if BEST_FIRST.index(found.verdict) < BEST_FIRST.index(own.verdict):
         return replace(own, reason=f"{own.reason}; {added[0].name}: {added[0].reason}")
     is_named = any(result.reason in found.reason for result in added)
-    reason = found.reason if is_named else f"{found.reason}; {len(added)} of the metrics regressed cumulatively"
+    reason = found.reason if is_named else f"{found.reason}; {len(added)} of the metrics regressed across releases"
     return replace(own, verdict=found.verdict, reason=reason, score=min(own.score, found.score))
 
 

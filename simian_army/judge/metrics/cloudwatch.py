@@ -199,7 +199,7 @@ def _region_client(clock: Clock) -> RegionClient:
     """
     region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION")
     if not region:
-        raise UsageError("--cloudwatch needs a region: set AWS_REGION, for example to eu-west-1")
+        raise UsageError("--cloudwatch needs a region: set AWS_REGION to a value such as eu-west-1")
     settings = AwsSettings((region,), endpoint=os.environ.get("AWS_ENDPOINT_URL", ""))
     (login,) = logins(settings, clock)
     return RegionClient(login, region)

@@ -56,7 +56,7 @@ def refuse_counter(
     if not all(_rises(values) >= FEWEST for values in groups):
         return
     if all(_rises(values) >= ENOUGH and _is_whole(values) for values in groups):
-        fix = "compare its rate() instead. If the metric is a gauge, divide it by 1e6 to bypass this check"
+        fix = "compare its rate() instead. If it is a gauge, divide it by 1e6, since only integers trigger this check"
         raise UsageError(f"{name} looks like a counter, which grows with uptime: {fix}")
     if counter := find_counter():
         fix = f"compare rate({counter}{{...}}[1m]) instead"

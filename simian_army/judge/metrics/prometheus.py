@@ -124,7 +124,7 @@ def read_prometheus(server: ProbeServer, query: str, buckets: Buckets) -> ByLabe
             for series in answer.data.result
         }
     except ValueError:
-        raise PlatformError("not a Prometheus response: a sample value is not a number") from None
+        raise PlatformError("not a Prometheus response: found a non-numeric sample value") from None
 
 
 def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, str]]]:

@@ -88,7 +88,7 @@ class Measured(Value):
                     without += (
                         f" before the last {last} samples. If the release was not running yet, compare a shorter period"
                     )
-                yield f"{without}. To treat missing data as 0, which suits error counts, {ways}"
+                yield f"{without}. To treat missing data as 0 (useful for error counts), {ways}"
                 return
 
 

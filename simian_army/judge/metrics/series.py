@@ -147,6 +147,6 @@ def _is_grouped(query: str, series: Sequence[str]) -> bool:
 def _too_many(series: ByLabels) -> str:
     fix = "aggregate the series with max(), or with max by (path) to get one series per path"
     return (
-        f"the query returns {len(series)} series that cannot be paired with those of the other group, "
-        f"such as {next(iter(series))}: {fix}"
+        f"the query returns {len(series)} series (such as {next(iter(series))}) "
+        f"that cannot be matched between the groups being compared: {fix}"
     )

@@ -115,12 +115,12 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
             until = f" until {fault.deadline:%Y-%m-%d %H:%M:%S} UTC" if fault.is_held else ""
             return "FaultInjected", f"This is a test by Simian Army: {what}{until}"
         case Phase.STUCK:
-            return "FaultStuck", f"A test by Simian Army ({what}) could not be reverted yet: {detail}"
+            return "FaultStuck", f"A fault injected by Simian Army ({what}) could not be reverted yet: {detail}"
         case Phase.UNKNOWN:
-            return "FaultUnknown", f"A test by Simian Army ({what}) may or may not have taken effect: {detail}"
+            return "FaultUnknown", f"A Simian Army test ({what}) may or may not have taken effect: {detail}"
     if fault.early or EndData.of(event).is_forced:
-        return "FaultStopped", f"A test by Simian Army ({what}) was stopped: {one_line(fault.why.text, 200)}"
-    return "FaultEnded", f"A test by Simian Army ({what}) has ended: {detail}"
+        return "FaultStopped", f"A Simian Army test ({what}) was stopped: {one_line(fault.why.text, 200)}"
+    return "FaultEnded", f"A Simian Army test ({what}) has ended: {detail}"
 
 
 def _detail(event: AuditEvent, target: ObjectReference) -> str:

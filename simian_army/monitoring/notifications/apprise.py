@@ -30,7 +30,7 @@ class AppriseNotifier:
             ValueError: ``urls`` is not a list of URLs.
         """
         if not isinstance(urls, list | tuple) or not urls or not all(isinstance(url, str) for url in urls):
-            raise ValueError('urls: expected a list, for example urls: ["${env:SLACK_URL}"]')
+            raise ValueError('urls: expected a list, such as ["${env:SLACK_URL}"]')
         for number, url in enumerate(urls):
             if not _URL.fullmatch(url):
                 raise ValueError(f"urls[{number}] is not a valid URL (redacted here); use a URL such as slack://...")

@@ -203,7 +203,7 @@ def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
     ]
     if left := len(workloads) - len(lines):
         lines.append(
-            f"to exclude {f'any other workload ({left} not shown)' if lines else 'a workload'} from faults "
+            f"to exclude {f'a workload not listed above ({left} more)' if lines else 'a workload'} from faults "
             f"on the day of the run, set the annotation {SPARE_ON}."
         )
     return "\n".join(lines)

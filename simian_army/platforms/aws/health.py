@@ -47,14 +47,14 @@ def _scaling_group_health(finder: Finder, group: Group, *, floors: bool) -> Heal
     obj = found[0]
     capacity, names = obj.get("DesiredCapacity"), facts.in_service(obj)
     if not isinstance(capacity, int):
-        return Health(None, len(names), 0, f"health unknown: {group} has no desired capacity")
+        return Health(None, len(names), 0, f"health unknown: AWS did not report the desired capacity of {group}")
     wanted = _count_wanted(capacity, facts.weights(obj))
     partition = region_client.login.caller().partition
     return Health(
         whole=len(names) >= wanted,
         ready=len(names),
         wanted=wanted,
-        detail=f"{len(names)} of {wanted} instances of {group} are in service",
+        detail=f"{len(names)} of {wanted} instances in {group} are in service",
         floors=(_min_size(group, obj),) if floors else (),
         moving=", ".join([*facts.changing_members(obj), *_missing_processes(obj)]),
         up=frozenset(instance_arn(partition, group.scope, name) for name in names),
@@ -101,4 +101,4 @@ def _tag_group_health(finder: Finder, group: Group) -> Health:
     ready, wanted = len(up), len(members)
     if not wanted:
         return Health(None, 0, 0, f"health unknown: {group} has no instances")
-    return Health(ready == wanted, ready, wanted, f"{ready} of {wanted} instances of {group} are running", up=up)
+    return Health(ready == wanted, ready, wanted, f"{ready} of {wanted} instances in {group} are running", up=up)

@@ -102,7 +102,7 @@ class Tagger(Value):
             ) from error
         if conflict is not None:
             raise Refused(
-                f"{self.target}: expected only this fault's mark in the resource's tags, but found {conflict}, "
+                f"{self.target}: could not verify the tags that mark this fault (found {conflict}), "
                 "so no fault was injected"
             )
 

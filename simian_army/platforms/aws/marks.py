@@ -45,7 +45,7 @@ def check_room(tags: Mapping[str, str], new: Mapping[str, str]) -> None:
     present = {key for key in tags if not key.startswith("aws:")}
     if len(present | set(new)) > AWS_LIMIT:
         raise Refused(
-            f"cannot add {len(new)} tags to mark the fault: the resource already has {len(present)} tags, "
+            f"cannot add {len(new)} tags to record the fault: the resource already has {len(present)} tags, "
             f"and the AWS limit is {AWS_LIMIT}"
         )
 
@@ -102,7 +102,7 @@ def describe(tags: Mapping[str, str]) -> str:
         descriptions.append(
             f"run {mark.run} ({mark.kind}) of fleet {fleet}"
             if mark
-            else f"a fault from fleet {fleet} whose tags cannot be decoded"
+            else f"an unidentified fault from fleet {fleet} (malformed tags)"
         )
     return "; ".join(descriptions) or (f"the tag {marks.LABEL}" if marks.LABEL in tags else "")
 

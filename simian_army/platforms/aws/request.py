@@ -157,7 +157,7 @@ def _answered_error(call: Call, response: Any, operation: str) -> SimianError:
         return DryRunSucceeded(text)
     if code in FORBIDDEN:
         action = call.action if operation == call.operation else f"sts:{operation}"
-        fix = f"add the action {action} to the IAM policy of the agent's identity; `{simian('iam')}` prints the policy"
+        fix = f"add the action {action} to the IAM policy that the agent uses; `{simian('iam')}` prints the full policy"
         return Forbidden(f"{text}; {fix}")
     if code in STALE:
         fix = "renew the credentials, or check that the region is enabled in the account and the local clock is correct"

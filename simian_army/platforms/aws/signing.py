@@ -17,7 +17,7 @@ from simian_army.core.errors import Forbidden
 _FROM_FILE = ("shared-credentials-file", "config-file")
 """The botocore credential sources that are read from a file once and never refreshed."""
 
-_FIX = "log in, set AWS_PROFILE or platforms.aws.profile, or give the agent an IAM role"
+_FIX = "log in to AWS, select a profile (AWS_PROFILE or platforms.aws.profile), or give the agent an IAM role"
 
 
 class RequestSigner(Struct):

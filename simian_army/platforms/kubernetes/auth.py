@@ -119,7 +119,7 @@ def service_account_access(folder: Path, environment: Mapping[str, str]) -> Acce
     """
     host, port = environment.get("KUBERNETES_SERVICE_HOST"), environment.get("KUBERNETES_SERVICE_PORT")
     if not host or not port:
-        raise ValueError("KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set")
+        raise ValueError("KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set")
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
     authority = Tls(authority=str(folder / "ca.crt"))
     return Access(server, _token_file(folder / "token"), tls=authority, proxy=find_proxy(server))

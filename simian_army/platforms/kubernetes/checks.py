@@ -41,7 +41,7 @@ _WITHOUT = {
     "events": "no Kubernetes Events are created for faults",
     "pods": "results cannot show how an evicted pod terminated",
     "services": "workloads that call an affected Service are not monitored, and `traffic: true` has no effect",
-    "configmaps": "workloads that refer to an affected Service only through a ConfigMap are not monitored",
+    "configmaps": "workloads are not monitored if they get an affected Service's address only from a ConfigMap",
     "get configmaps": "a rollback cannot check that the ConfigMaps required by the earlier revision still exist",
 }
 """The consequence of each missing optional permission. Keys are a resource, or a verb and a resource."""
@@ -221,7 +221,7 @@ class Checks(Value):
         try:
             answer = decode_object(self.client.host, call, self.client.read(call))
         except SimianError as error:
-            return Evidence(holds=False, detail=f"cannot check the permission to {action}: {error}")
+            return Evidence(holds=False, detail=f"cannot check for permission to {action}: {error}")
         if at(answer, "status.allowed") is True:
             return is_granted
         is_optional = (resource, verb) == (EVENT.plural, "create") or permission in optional

@@ -276,6 +276,6 @@ def _autoscaler(autoscaler: Json, workload: LimitedWorkload, ready: int | None) 
         return Floor(name, None, f"{name}: spec.minReplicas is not set")
     if ready is None:
         return Floor(name, None, f"{name}: minReplicas is {minimum}, but the number of ready pods is unknown")
-    fix = Fix("wait", f"wait until {name} has scaled up above its minReplicas")
-    detail = f"{name}: minReplicas is {minimum}, and {ready} pods are ready"
+    fix = Fix("wait", f"wait until {name} has scaled the workload above minReplicas")
+    detail = f"{name}: minReplicas is {minimum}, and {ready} {'pod is' if ready == 1 else 'pods are'} ready"
     return Floor(name, ready - minimum, detail, fix if ready <= minimum else None)

@@ -207,7 +207,7 @@ def count_ready(group: Group, workload: Json, find_ready: Callable[[str, str], f
         return Health.of_deleted(group)
     wanted, uid = at(workload, WANTED[group.kind]), at(workload, "metadata.uid")
     if not isinstance(wanted, int) or not isinstance(uid, str):
-        return _uncounted(f"{group} has no desired pod count")
+        return _uncounted(f"cannot determine the desired pod count for {group}")
     try:
         query = selector_to_query(at(workload, "spec.selector"))
     except ValueError as error:
@@ -295,12 +295,12 @@ def _custom_health(finder: Finder, group: Group, pods: Sequence[_OwnedPod]) -> C
     try:
         scale = _read_scale(finder, group, pods[0].owners[-1])
     except PlatformError as error:  # RBAC returns 403 even if the subresource does not exist
-        scale, problem = None, f"the resource's scale subresource cannot be read ({error})"
+        scale, problem = None, f"the scale subresource cannot be read ({error})"
     else:
-        problem = "the resource has no scale subresource"
+        problem = "the workload has no scale subresource"
     if scale is not None:
         wanted, present = at(scale, "spec.replicas") or 0, at(scale, "status.replicas") or 0
-        moving = f"the workload has {present} pods, but the desired count is {wanted}" if present > wanted else ""
+        moving = f"the workload has more pods ({present}) than desired ({wanted})" if present > wanted else ""
         detail = f"{len(ready_pods)} of {wanted} pods of {group} are ready"
         health = Health(len(ready_pods) >= wanted, len(ready_pods), wanted, detail, moving=moving, up=ready_pods)
         return CustomHealth(health, group)

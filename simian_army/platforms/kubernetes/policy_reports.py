@@ -121,7 +121,7 @@ class PolicyReports(Value):
         """Send the changes. If the server rejects one, for example because of a quota, the others are still sent."""
         errors = list(filter(None, run_in_parallel(self._try, calls)))
         if errors:
-            warn("policy reports not written", number=str(len(errors)), why=str(errors[0]))
+            warn("cannot write policy reports", number=str(len(errors)), why=str(errors[0]))
 
     def _try(self, call: Call) -> SimianError | None:
         if not self.may_go_on():

@@ -72,7 +72,7 @@ def address_of(workload: Json, services: Iterable[Json]) -> ServiceAddress | Rea
                     Code.INVALID_PATH, f"the annotation {REQUEST} must be a URL path with no query, such as /products"
                 )
             return ServiceAddress(f"{at(service, 'metadata.namespace')}/{_name(service)}", ip, port, path)
-    return Reason(Code.NO_SERVICE, "no Service with a cluster IP and a TCP port selects the workload's pods")
+    return Reason(Code.NO_SERVICE, "the workload has no Service with both a cluster IP and a TCP port")
 
 
 def ranked_services(services: Iterable[Json], labels: Mapping[str, str], workload: Json) -> list[Json]:

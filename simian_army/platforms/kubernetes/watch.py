@@ -177,7 +177,7 @@ class Copies:
         updates = {call: in_background(partial(self._update, call, copy)) for call, copy in copies.items()}
         ended, hanging = wait(updates.values(), self.patience)
         errors = [str(error) for update in ended if (error := update.exception())]
-        trouble = "a watch did not finish in time" if hanging else "".join(errors[:1])
+        trouble = "a watch request timed out" if hanging else "".join(errors[:1])
         if trouble and not self.trouble:
             info("no watch", why=trouble, next="falling back to list requests")
         self.trouble = trouble

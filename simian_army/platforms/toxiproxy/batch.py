@@ -83,10 +83,10 @@ class ToxicRemoval(Struct):
         place = f"{self.server.endpoint}: {toxic[0]}"
         if any(name in self._unsent for name in left):
             return Removal(
-                trouble=f"{place}: toxic removal deferred, because earlier removals took over {SEND_FOR:g} s",
+                trouble=f"{place}: the toxic will be removed later, because earlier removals took over {SEND_FOR:g} s",
                 under_way=True,
             )
-        still_there = f"{place}: the toxic {left[0][1]} is still present after being removed"
+        still_there = f"{place}: the toxic {left[0][1]} is still present after a delete request"
         return Removal(trouble=self._errors.get(left[0]) or still_there)
 
 

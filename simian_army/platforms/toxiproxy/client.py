@@ -103,7 +103,7 @@ class ToxiproxyClient(Struct):
             self._exchange("GET", VERSION)
         except PlatformError:
             return error
-        reason = "a proxy is blocked, even for new connections, because a client has stopped reading"
+        reason = "a client has stopped reading data, which blocks its proxy even for new connections"
         fix = "if this persists, restart toxiproxy and recreate its proxies"
         kind = Blocked if type(error) is PlatformError else type(error)
         return kind(f"{error}; {reason} (toxiproxy issue #558); {fix}")

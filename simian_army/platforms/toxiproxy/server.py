@@ -170,7 +170,7 @@ class ProxyServer:
         if left and problems:
             raise problems[0]
         if left:
-            raise PlatformError(f"{self.endpoint}: {name}: the toxic {left[0]} is still present after being removed")
+            raise PlatformError(f"{self.endpoint}: {name}: the toxic {left[0]} is still present after a delete request")
         return bool(present)
 
     def delete_toxic(self, name: str, toxic_name: str) -> bool:

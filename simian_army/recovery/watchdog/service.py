@@ -155,7 +155,7 @@ class WatchdogService:
     def _watch_new(self, stored: StoredRecord, now: float) -> None:
         record = from_text(self.key, self.fleet, stored.text)
         if record is None or record.name != stored.name or record.fault.kind not in self.kinds:
-            reason = "the signature does not match the configured key, fleet name or record name"
+            reason = "the record was modified, renamed or signed with another key, or belongs to another fleet"
             if record and record.name == stored.name:
                 reason = f"the fault kind {record.fault.kind} is not installed"
             log.warning("ignoring watchdog record %s: %s", stored.name, reason)
@@ -213,7 +213,7 @@ class WatchdogService:
             self.records.mark_reverted(name, proof.detail)
         except RecordsError:
             log.exception(
-                "reverted the fault, but could not update its watchdog record; the revert will run again (harmless)"
+                "reverted the fault, but could not update its watchdog record; the revert will be repeated safely"
             )
             return False
         self._watched.pop(name, None)

@@ -97,7 +97,7 @@ def _lose_answer_while_observing(harness: FaultHarness, watcher: CallWatcher) ->
     guessed = call_failed and isinstance(result, Evidence) and result.holds
     expect(
         not guessed,
-        f"while observing, {_failed_call(watcher)}: observe() reported an effect, but the fault was never injected",
+        f"after {_failed_call(watcher)}, observe() reported an effect even though the fault was never injected",
     )
 
 
@@ -108,9 +108,9 @@ def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) ->
     when = f"while injecting, {_failed_call(watcher)}"
     if isinstance(result, NOTHING_CHANGED):
         changes = revert_errors(before, before, before, harness.world.look())
-        changes += ["the fault mark was written"] if mark.run in harness.runs() else []
+        changes += ["the fault's mark was written"] if mark.run in harness.runs() else []
         refusal = f"{type(result).__name__} ({result})"
-        expect(not changes, f"{when}: inject() raised {refusal}, which implies no change, but {'; '.join(changes[:3])}")
+        expect(not changes, f"{when}: inject() raised {refusal}, meaning nothing changed, but {'; '.join(changes[:3])}")
     if kind.reversible:
         harness.restored(fault, mark, before, when)
 

@@ -43,7 +43,7 @@ def _documentation_errors(kind: FaultKind, make: object) -> Iterator[str]:
     length = _PERMISSION_LENGTHS.get(kind.platform)
     for permission in kind.permissions:
         if length not in (None, len(permission)) or not all(isinstance(word, str) for word in permission):
-            yield f"the permission {permission!r} must consist of {length or 'only'} strings"
+            yield f"the permission {permission!r} must contain {f'exactly {length}' if length else 'only'} strings"
 
 
 def check_json(harness: FaultHarness) -> None:
@@ -69,7 +69,7 @@ def check_permissions(harness: FaultHarness) -> None:
     declared = {tuple(permission) for permission in kind.permissions}
     _expect_none(used - always_granted - declared, "the fault uses permissions that `permissions` does not declare")
     if not FaultOptions.of(kind).run_tests:  # the suite only creates and deletes a test pod, and runs no tests on it
-        _expect_none(declared - always_granted - used, "`permissions` lists entries that the fault never uses")
+        _expect_none(declared - always_granted - used, "the fault declares `permissions` that it never uses")
     revert_permissions = FaultOptions.of(kind).revert_permissions
     if kind.reversible and revert_permissions is not None:
         declared_for_reverts = {tuple(permission) for permission in revert_permissions}

@@ -31,13 +31,13 @@ def check_write_ahead(harness: FaultHarness) -> None:
         mark = harness.mark(fault)
         harness.kind().inject(fault, mark)
         expect(
-            mark.run in harness.runs(), "inject() did not mark the target, so a crash would leave the fault unreverted"
+            mark.run in harness.runs(), "inject() did not mark the target, so the fault would stay active after a crash"
         )
         found = harness.world.found(FaultOptions.of(harness.kind()).marked_kinds)
         genuine = [target.id for target, found_mark in found if found_mark is not None and found_mark.run == mark.run]
         expect(
             fault.target.id in genuine,
-            "inject() did not write a fault mark with a valid signature for the target",
+            "inject() did not write a correctly signed fault mark for the target",
         )
         known = fault if source == "record" else replace(fault, params={}, undo=dict(mark.undo))
         harness.restored(known, mark, before, f"using only the {source}")
@@ -98,7 +98,7 @@ def check_revert_twice(harness: FaultHarness) -> None:
     after, writes = harness.world.look(), harness.world.writes()
     result = harness.revert(fault, mark)
     expect(result.holds, f"a second revert failed: {result.detail}")
-    expect(harness.world.writes() == writes, "a second revert wrote to the platform, but must be a no-op")
+    expect(harness.world.writes() == writes, "a second revert wrote to the platform instead of being a no-op")
     expect_unchanged(after, harness.world.look(), "a second revert")
 
 

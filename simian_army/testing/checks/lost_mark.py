@@ -24,7 +24,7 @@ def check_mark_lost(harness: FaultHarness) -> None:
         warn(
             f"{harness.kind().name}: after the fault's mark was removed, the revert reported success, "
             f"but {', '.join(left[:5])}. "
-            "revert() should undo the change, or return holds=False if another user or controller could have made it"
+            "revert() should undo the change. If the change may not have come from the fault, return holds=False"
         )
 
 

@@ -82,7 +82,7 @@ def changed(base: Step, action: dict[str, Any] | None = None, **target: Any) -> 
         ([stress("web")], {"stopConditions": [{"source": "none"}]}, "no stop condition"),
         ([stress("web")], {"experimentOptions": {"accountTargeting": "multi-account"}}, "multi-account"),
         ([tagged("eks:pod-delete", "aws:eks:pod", "web")], {}, "aws:eks:pod, which cannot be checked for opt-in"),
-        ([tagged("fis:inject-api-internal-error", fis.ROLE, "web")], {}, "list them in resourceArns"),
+        ([tagged("fis:inject-api-internal-error", fis.ROLE, "web")], {}, "list the roles in resourceArns"),
         ([({"actionId": "aws:ssm:start-automation-execution"}, {})], {}, "has no target"),
         ([({"actionId": "aws:fis:wait", "parameters": MINUTE}, {})], {}, "only wait or check alarms"),
         ([stress("web", seconds=600)], {}, "could keep running after the experiment"),
@@ -254,7 +254,7 @@ def test_a_lost_subnet_needs_the_consent_of_all_that_is_in_it(ask: Questions) ->
         ({"InterfaceType": "lambda"}, {}, "no simian-army/chaos tag on the network-interface"),
         ({"InterfaceType": "lambda"}, OPTED_IN, ""),
         ({"InterfaceType": "nat_gateway"}, OPTED_IN, "traffic for other subnets"),
-        ({"RequesterId": "amazon-rds"}, OPTED_IN, "did not opt in to failovers"),
+        ({"RequesterId": "amazon-rds"}, OPTED_IN, "has not opted in to failovers"),
         ({"Attachment": {"InstanceId": AGENT}}, OPTED_IN, "no simian-army/chaos tag on the instance"),
         ({"Status": "available"}, {}, ""),
     ],
@@ -345,9 +345,9 @@ def test_a_template_cannot_get_around_the_opt_in_to_failovers(ask: Questions) ->
     reboot = step("rds:reboot-db-instances", fis.DB, arn("rds", "db:one"), forceFailover="true")
     make(ask.world, CACHE, "x", OPTED_IN)
     cache = step("elasticache:replicationgroup-interrupt-az-power", fis.CACHE, arn("elasticache", "replicationgroup:x"))
-    assert "opt in to failovers: its owner must tag it with simian-army/chaos.db-failover" in ask.denial(failover)
-    assert "its owner must tag its cluster" in ask.denial(reboot)
-    assert "did not opt in to failovers" in ask.denial(cache)
+    assert "opted in to failovers: the owner must tag it with simian-army/chaos.db-failover" in ask.denial(failover)
+    assert "the owner must tag its cluster" in ask.denial(reboot)
+    assert "has not opted in to failovers" in ask.denial(cache)
     rds.add_tags_to_resource(ResourceName=arn("rds", "cluster:orders"), Tags=pairs(FAILOVER))
     assert ask.denial(failover) == ""
     assert "matches DB cluster instances (one)" in ask.denial(reboot)

@@ -72,7 +72,7 @@ def test_a_broken_history_ends_with_2_and_stays(tmp_path: Path) -> None:
         ("--report h.json --history ./h.json", "would be overwritten"),
         ("--release v2", "require --history FILE"),
         ("--history h.json --release ''", "'' is not a valid release name"),
-        ("--history h.json --good v7", "cannot mark unknown release 'v7'"),
+        ("--history h.json --good v7", "cannot mark 'v7' as good: no such release"),
         ("--history h.json --kayenta", "omit --kayenta"),
         ("--history old.csv", "old.csv is not a valid release history"),
         ("--history .", ". is not a valid release history"),

@@ -178,7 +178,8 @@ def test_a_metric_that_is_new_or_had_no_data_says_how_far_back_it_is_known() -> 
         ("v2", "ok"),
         ("", "missing"),
     ]
-    assert "earlier changes are unknown" in loss(last).reason
+    assert "changes up to" in loss(last).reason
+    assert "are not counted" in loss(last).reason
     assert losses(last).notes == (
         "these metrics are new or have gaps, so they cannot be compared with v0: latency, cpu, queue",
     )
@@ -229,12 +230,12 @@ def test_a_reason_that_names_another_metric_says_that_losses_count_too() -> None
     pipeline.release(3, **fine, slowly=1.05, at_once=1)
     reason = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2).judgement.reason
     assert "but at_once regressed" in reason
-    assert reason.endswith("slowly also regressed; 1 of the metrics regressed cumulatively")
+    assert reason.endswith("slowly also regressed; 1 of the metrics regressed across releases")
 
 
 def test_an_unknown_release_cannot_be_named_good_and_nothing_is_kept() -> None:
     pipeline = Pipeline()
-    with pytest.raises(UsageError, match="cannot mark unknown release 'v9' as good; the latest releases are v1, v2"):
+    with pytest.raises(UsageError, match="cannot mark 'v9' as good: no such release; the latest releases are v1, v2"):
         pipeline.judge("v2", "v1", Naming(good="v9"), latency=1)
     assert pipeline.history == History()
 

@@ -169,7 +169,7 @@ def test_only_healthy_targets_count(world: ZonalWorld, aws: Aws, states: list[st
 
 def test_a_target_in_an_unknown_zone_is_a_reason_to_refuse(world: ZonalWorld, aws: Aws) -> None:
     del world.targets.zones["10.0.2.1"]
-    assert "AWS reports no zone for some targets" in refusal(aws)
+    assert "AWS did not report a zone for some targets" in refusal(aws)
 
 
 def test_a_hold_under_a_minute_is_refused(world: ZonalWorld, aws: Aws) -> None:
@@ -404,7 +404,10 @@ def test_a_shift_is_cancelled_although_no_list_can_be_read(world: ZonalWorld, aw
 
 def test_a_read_that_fails_before_the_start_is_a_refusal(world: ZonalWorld, aws: Aws) -> None:
     fault = prepared(aws)
-    with failing(world.server, LIST, "InternalServerException", 500), pytest.raises(Refused, match="no shift was"):
+    with (
+        failing(world.server, LIST, "InternalServerException", 500),
+        pytest.raises(Refused, match="no zonal shift was"),
+    ):
         ZoneShift(aws).inject(fault, mark_of(fault))
     assert world.writes() == []
 

@@ -82,7 +82,7 @@ class Failover(ABC):
         """Return the risks from parameter changes that are pending a reboot, and from scheduled maintenance."""
         risks = {}
         if names := ", ".join(restarts):
-            risks[PARAMETERS] = f"the failover may apply pending-reboot parameter changes to {names}"
+            risks[PARAMETERS] = f"parameter changes are pending a reboot of {names}, and the failover may apply them"
         if work := ", ".join(dict.fromkeys(maintenance)):
             risks[MAINTENANCE] = f"maintenance is pending ({work}) and may begin during the failover"
         return risks

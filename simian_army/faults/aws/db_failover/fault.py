@@ -59,8 +59,8 @@ class DbFailover(MomentaryFault):
     undo: ClassVar[Mapping[str, str]] = {
         "writer": "the previous writer's name, or the zone of a Multi-AZ instance; empty for a cache in cluster mode",
         "shard": "the ID of the cache shard to fail over",
-        "since": "the start time; AWS events after this time are attributed to this failover",
-        "accepted": "descriptions of the accepted risks",
+        "since": "the failover's start time, used to ignore earlier AWS events",
+        "accepted": "descriptions of the failover risks that the user accepted",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (*READ_PERMISSIONS, *rds.PERMISSIONS, *elasticache.PERMISSIONS)
     permissions_by_kind: ClassVar[Mapping[str, Sequence[tuple[str]]]] = {

@@ -126,11 +126,11 @@ class ClusterFailover(_RdsFailover):
         self._expect_no_blue_green(obj)
         risks = self._risks(obj)
         if name := obj.get("GlobalClusterIdentifier"):
-            risks[GLOBAL] = f"the failover would also restart readers in other regions of the global database {name}"
+            risks[GLOBAL] = f"the failover would also restart readers in other regions (global database: {name})"
         if other := next((each for each in successors if each["class"] != writer["class"]), None):
             risks[OTHER_CLASS] = (
                 f"{other['name']} ({other['class']}) may take over from {writer['name']} ({writer['class']}), "
-                "leaving the writer on a different instance class"
+                "which would change the writer's instance class"
             )
         events = self._events("db-cluster", now - _RECENT)
         return FailoverPlan({"writer": writer["name"], "since": beginning(events, now)}, risks)
@@ -184,7 +184,7 @@ class InstanceFailover(_RdsFailover):
         events = self._events("db-instance", now - _RECENT)
         if (earlier := last(events, "failover")) and now - earlier.at < REST:
             raise self.refusal(
-                f"AWS reported a failover less than {span(REST)} ago, and would abandon a new one; "
+                f"the last failover was less than {span(REST)} ago, and AWS would not complete another so soon; "
                 f"wait until {earlier.at + REST:%H:%M} UTC"
             )
         self._expect_no_blue_green(obj)

@@ -98,7 +98,7 @@ class Experiment(Value):
         if status in ("stopping", "stopped") and "stop condition" in _reason(self.described).lower():
             return BROKEN, ""
         if status == "failed":
-            return ABORTED, "; FIS might not have rolled back its actions, so check that their targets have recovered"
+            return ABORTED, "; FIS might not have rolled back the experiment, so check that the targets have recovered"
         is_on_time = status == "stopped" and deadline and ended and ended >= deadline - _LEEWAY
         if self._missed or not (status == "completed" or is_on_time):
             return ABORTED, self._missed

@@ -70,7 +70,7 @@ class Fis(Value):
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
         "checked": "the resources that FIS may select, stored as concatenated short hashes",
-        "databases": "the original writer of each database that FIS may select; omitted if there are no databases",
+        "databases": "the pre-fault primary of each database that FIS may select; omitted if there are no databases",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -158,7 +158,7 @@ class Fis(Value):
             yield "a target subnet contains a database or cache, whose standby and recovery will not be checked"
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
-            yield "the injected API errors affect everything that uses the role, but only the role's opt-in is checked"
+            yield "the injected API errors affect every workload that uses the IAM role, whether or not it opted in"
         if fis.FUNCTION in types:
             yield "the experiment has no effect on functions without the FIS Lambda extension"
 

@@ -62,13 +62,13 @@ def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
     if target.resource_type not in fis.RESOURCE_TYPES:
         yield f"has type {one_line(target.resource_type, 128)}, which cannot be checked for opt-in: remove the target"
     elif target.resource_type == fis.ROLE and not target.resource_arns:
-        yield "selects IAM roles by tag, so their opt-in cannot be checked: list them in resourceArns"
+        yield "selects IAM roles by tag, so it is unknown whether they have opted in: list the roles in resourceArns"
     elif not target.is_bounded:
         how = f"add {fis.OPT_IN_TAGS[0]}=enabled to its resourceTags, or list the resources in resourceArns"
         yield f"could select resources that did not opt in: {how}"
     for arn in target.resource_arns:
         if arn.split(":")[3:5] not in ([region, account], ["", account]):
-            yield f"lists {one_line(arn, 200)}, which is not in the account and region {scope}: remove the ARN"
+            yield f"lists {one_line(arn, 200)}, which is not in account {account}, region {region}: remove the ARN"
 
 
 def of_length(template: Template, hold: timedelta) -> Iterator[str]:
@@ -119,7 +119,7 @@ def _of_resource(other: Target) -> Iterator[str]:
     values = [(owner.labels or {} if owner else other.labels).get(FAILOVER), other.labels.get(FAILOVER, "enabled")]
     if other.facts.get(fis.IS_DATABASE) and values != ["enabled", "enabled"]:
         tags = f"{FAILOVER}=enabled and {fis.OPT_IN_TAGS[1]}=enabled"
-        yield f"which did not opt in to failovers: its owner must tag {'its cluster' if owner else 'it'} with {tags}"
+        yield f"which has not opted in to failovers: the owner must tag {'its cluster' if owner else 'it'} with {tags}"
 
 
 def of_account(template: Template, region: AwsRegion) -> Iterator[str]:

@@ -68,7 +68,7 @@ def _instances(target: Target, group: Json) -> Members:
         raise Refused(f"{target}: each instance in the group is {refusal}")
     weights, wanted = facts.weights(group), group.get("DesiredCapacity") or 0
     if (serving := sum(weights.values())) < wanted:
-        raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait until all of them are")
+        raise Refused(f"{target}: only {serving} of {wanted} instances are in service; wait for full capacity")
     zones = [each.get("AvailabilityZone") for each in group.get("Instances") or () if each.get("InstanceId") in weights]
     return Members("instances in service", Counter(zones))
 
@@ -95,7 +95,7 @@ def _targets(region: AwsRegion, target: Target, balancer: Json) -> Iterator[Memb
             continue
         zones = _zones_of_targets(region, group, [each for each in targets if state_of(each) == HEALTHY])
         if None in zones:
-            raise Refused(f"{target}: AWS reports no zone for some targets in {name}; try again later")
+            raise Refused(f"{target}: AWS did not report a zone for some targets in {name}; try again later")
         yield Members(
             f"healthy targets of {name}", Counter(zone for zone in zones if zone and zone != _OUTSIDE_THE_VPC)
         )
@@ -107,7 +107,7 @@ def _expect_no_balancer_in_front(region: AwsRegion, target: Target) -> None:
         if in_front and target.id in map(id_of, targets_of(region, group)):
             raise Refused(
                 f"{target} is a target of the Network Load Balancer {in_front[0].split('/')[-2]}, which would "
-                "keep sending requests to the zone; shift that load balancer instead"
+                "keep sending requests to the zone; run the zonal shift on that load balancer instead"
             )
 
 

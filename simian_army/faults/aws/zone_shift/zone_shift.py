@@ -32,12 +32,12 @@ _ZONE = r"[a-z]+(-[a-z]+)+-\d+[a-z]|[a-z]+\d+-az\d+"
 _EFFECTS = {
     LoadBalancers.kind: "no new requests will go to {zone}, which has {there} of the {total} healthy targets",
     EksClusters.kind: (
-        "{zone} has {there} of the {total} nodes; pods there stop receiving traffic even if they did not opt in, and "
-        "no new pods start there. EKS may take several minutes to apply or undo the shift"
+        "pods in {zone} ({there} of {total} nodes) will stop receiving traffic even if they have not opted in, and "
+        "no new pods will start in that zone. EKS may take several minutes to apply or undo the shift"
     ),
     "asg": (
         "the group stops scaling in and launches no instances in {zone}; the instances there ({there} of {total}) "
-        "still receive traffic, unless their load balancer is also shifted"
+        "still receive traffic, unless you also start a zonal shift on their load balancer"
     ),
 }
 
@@ -82,7 +82,7 @@ class ZoneShift(Value):
         ),
         "all_pods_of": Param(
             list[str],
-            "names or patterns of the EKS clusters whose pods may be affected without opting in individually",
+            "EKS clusters (names or patterns) in which the fault may affect pods that have not opted in",
             example=["shop"],
         ),
     }
@@ -129,7 +129,7 @@ class ZoneShift(Value):
             raise Refused(f"{target}: zonal shift is not enabled; enable it with `{_enabling(target)}`")
         zones = read_zones(region, managed.get("appliedWeights") or ())
         if not zones:
-            raise Refused(f"{target}: ARC does not list any zones for this resource; try again later")
+            raise Refused(f"{target}: AWS lists no zones to shift traffic away from; try again later")
         shifts = active_shifts(region)
         choice = ZoneChoice(target, zones, read_members(region, target, obj), params["max_percent"])
         wanted = params["zone"] or next((shift.zone for shift in shifts if shift.mark), "")
@@ -148,7 +148,7 @@ class ZoneShift(Value):
     def inject(self, fault: Fault, mark: Mark) -> None:
         target, region, comment = fault.target, self.port.region(fault.target), comment_of(mark)
         # Check again: ARC would let this shift cancel a practice run, or take precedence over an autoshift.
-        with last_check("no shift was started"):
+        with last_check("no zonal shift was started"):
             self._expect_no_other_shift(target, _zone(fault), active_shifts(region))
         expiry = f"{fault.hold // MINUTE + 1}m"  # after the deadline, so that the revert comes first
         answer = region.act(
@@ -168,7 +168,7 @@ class ZoneShift(Value):
         listed = [(Shift.of(raw), raw.get("appliedStatus")) for raw in managed.get("zonalShifts") or ()]
         ours = next(((shift.id, status) for shift, status in listed if shift.mark and shift.zone == zone), None)
         if ours is None:
-            return Evidence(holds=False, detail=f"ARC does not list this fault's zonal shift away from {zone}")
+            return Evidence(holds=False, detail=f"this fault's zonal shift for {zone} was not found in ARC")
         (name, status), weight = ours, (managed.get("appliedWeights") or {}).get(zone)
         if status != "APPLIED":
             return Evidence(holds=False, detail=f"ARC has not applied the zonal shift {name} (status: {status})")
@@ -194,7 +194,8 @@ class ZoneShift(Value):
         results = [self._cancel(fault.target, name) for name in ours]
         self._started.pop(comment, None)
         kept = [
-            f"{shift.id} was left active because its comment ({quoted(shift.comment)}) does not identify this run"
+            f"the zonal shift {shift.id} was left active because its comment ({quoted(shift.comment)}) "
+            "does not refer to this run"
             for shift in shifts
             if shift.id not in ours
         ]
@@ -227,7 +228,7 @@ class ZoneShift(Value):
             return f"the zonal shift {name} had already ended"
         if (status := answer.get("status")) not in ("CANCELED", "EXPIRED"):
             raise Unknown(f"{target}: the zonal shift {name} is still {status} after it was cancelled")
-        return f"cancelled the zonal shift {name} away from {answer.get('awayFrom')}"
+        return f"cancelled the zonal shift {name}, which had moved traffic away from {answer.get('awayFrom')}"
 
     def _managed(self, target: Target) -> Json | None:
         """Return ARC's description of the target, or None if zonal shift is not enabled."""
@@ -279,7 +280,7 @@ def _expect_consent_for_pods(target: Target, cluster: Json, accepted: Sequence[s
     if not accepted or not matches_patterns(target.name, tuple(accepted)):
         missing.append(f"the fault's `params` must include `all_pods_of: [{target.name}]`")
     if missing:
-        raise Refused(f"{target}: a shift also affects pods that have not opted in; {', and '.join(missing)}")
+        raise Refused(f"{target}: a zonal shift also affects pods that have not opted in; {', and '.join(missing)}")
 
 
 def _enabling(target: Target) -> str:

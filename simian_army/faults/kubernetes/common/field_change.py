@@ -20,7 +20,7 @@ from simian_army.faults.kubernetes.common.objects import read_unmarked, set_valu
 from simian_army.faults.kubernetes.common.reverts import UndoPatch, altered_error, names_us, restore
 
 OWNERS = (
-    "the field's original managers, which the revert restores; "
+    "the original field managers (`managedFields`), restored when the fault is reverted; "
     "each entry lists the manager's name, operation, subresource and version"
 )
 """The help text for the ``owners`` key in a fault's undo data. Several faults share it."""

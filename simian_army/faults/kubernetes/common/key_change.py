@@ -16,7 +16,9 @@ from simian_army.faults.kubernetes.common.text_merge import UNKNOWN_HOST, revert
 KEY = Param(str, "the key to change", required=True)
 VALUE = Param(str, "the new value; used with `change: set`")
 CHANGE = Param(
-    str, "how to change the key; by default `set` if `value` is given, else `empty`", choices=("set", "remove", "empty")
+    str,
+    "how to change the key; defaults to `set` if `value` is given, and to `empty` otherwise",
+    choices=("set", "remove", "empty"),
 )
 
 
@@ -87,7 +89,7 @@ def change_param(fault: Fault) -> str:
     change = str(fault.params.get("change") or ("empty" if value is None else "set"))
     if (change == "set") is (value is None):
         raise Refused(
-            f"{fault.kind}: `change` is {change!r}; `value` is required with `change: set`, and not allowed otherwise"
+            f"{fault.kind}: `value` is required with `change: set` and not allowed otherwise (got `change: {change}`)"
         )
     return change
 

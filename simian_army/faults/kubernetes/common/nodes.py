@@ -98,7 +98,7 @@ def _patched(
     """
     if result is None:
         return Evidence(
-            holds=False, detail="not reverted yet, because updating the other nodes took too long", under_way=True
+            holds=False, detail="not reverted yet: this attempt timed out before reaching the node", under_way=True
         )
     if isinstance(result, SimianError):
         return Evidence(holds=False, detail=str(result))
@@ -174,7 +174,7 @@ def release_node(node: Json, undo: Json) -> UndoPatch:
     else:
         names = [name for name in enabled if name in _planned(node, undo)]
     is_unknown = enabled and _ADDED not in present and "annotations" not in undo  # recorded by an earlier release
-    note = f" (left {', '.join(enabled)} in place; remove manually if added by the fault)" if is_unknown else ""
+    note = f" (kept {', '.join(enabled)}; manually remove any annotation the fault added)" if is_unknown else ""
     return UndoPatch([{"op": "remove", "path": _path(name)} for name in names], note, certain=_ADDED in present)
 
 

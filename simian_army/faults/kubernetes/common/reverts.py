@@ -97,7 +97,7 @@ def unmarked_evidence(target: Target, obj: Json, undo: UndoPatch) -> Evidence:
     """
     if not (undo.operations or undo.blocked) or marks.is_marked(obj):
         return Evidence(holds=True, detail=NOT_MARKED)
-    detail = f"another user or controller removed the fault's annotation from {target}, but the change remains"
+    detail = f"another user or controller removed the fault's annotation from {target} without reverting the fault"
     return Evidence(holds=False, detail=detail, code=Code.LOST_MARK)
 
 

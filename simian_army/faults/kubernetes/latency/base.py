@@ -55,8 +55,8 @@ class ProxyFault(KubernetesFault):
     undo = {
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
-        "struck": "the fault's target, needed to verify the signature in the fault's annotation",
-        "bearers": "the kind/namespace/name of the helper Service that the fault creates and annotates",
+        "struck": "the target, stored so that the fault's signed annotation can be verified",
+        "bearers": "the helper Service that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)

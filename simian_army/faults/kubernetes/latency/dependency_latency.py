@@ -59,7 +59,7 @@ class DependencyLatency(ProxyFault):
         "probe": PROBE,
         "cluster_domain": Param(str, "DNS domain of the cluster", default="cluster.local"),
     }
-    undo = {"name": "the original host", "to": "the host that the fault sets", **ProxyFault.undo}
+    undo = {"name": "the original host", "to": "the host used during the fault", **ProxyFault.undo}
     permissions = tuple(
         dict.fromkeys((*ProxyFault.permissions, *allow("list", "networkpolicies.networking.k8s.io"), *_ADDRESSES))
     )

@@ -81,7 +81,7 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
     ]
     if cut_off:
         yield (
-            f"{_names(cut_off)} lets clients call the Service's pods, but not the proxy pods: "
+            f"{_names(cut_off)} allows egress to the Service's pods, but not to the proxy pods: "
             f"also allow egress to pods labelled {PROXIES}"
         )
 
@@ -103,7 +103,7 @@ def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int)
     cut_off = [policy for policy in egress if policy not in admitting and _has_addresses(policy, "egress", traffic)]
     if cut_off and not any(policy_selects(policy, {}) for policy in admitting):
         yield (
-            f"{_names(cut_off)} lets clients call the host, but not the proxy pods: "
+            f"{_names(cut_off)} lets clients call the external host but not the proxy pods: "
             f"also allow egress to pods labelled {PROXIES}"
         )
 

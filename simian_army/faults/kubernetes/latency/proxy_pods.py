@@ -116,7 +116,7 @@ class ProxyPods(Value):
             Refused: the pods would be rejected, or the fault's duration is too short for them to start.
         """
         if (hold := self.fault.hold.total_seconds()) <= REVERT_SECONDS + _LAST_SECONDS:
-            problem = "which is too short to start the proxy pods and revert the fault"
+            problem = "which does not leave enough time to start the proxy pods and revert the fault"
             raise Refused(f"{self.fault.target}: `hold` is {hold:g} s, {problem}; set `hold` to at least 30s")
         metadata = {**self._place(created_object_name(self.fault)), "annotations": {}}
         spec = SidecarSpec((ProxiedPort("any", 1024, ""),), (), until=self.port.clock.now(), seconds=0)
@@ -192,7 +192,7 @@ class ProxyPods(Value):
         deadline = clock.monotonic() + seconds
         while True:
             if not self.port.may_go_on():
-                reason = "the fleet was halted, a blackout began, or the agent was stopping"
+                reason = "the fleet was halted, a blackout began, or the agent was shutting down"
                 raise Refused(f"{self.fault.target}: proxy pod startup was cancelled because {reason}")
             pods = [pod for pod in self._pods() if str(pod["metadata"]["name"]).startswith(f"{name}-")]
             if sum(map(is_ready, pods)) >= COUNT:

@@ -47,7 +47,7 @@ _ZONES = "proxied traffic would cross zones, which adds latency and may incur ch
 _ROLLOUT = f"Argo Rollouts manages this Service's selector; {OTHER} that no Rollout refers to"
 
 UNFIT_SPEC: Mapping[str, tuple[object, str]] = {
-    "type": ("ExternalName", "the Service routes to an external host; use dependency-latency"),
+    "type": ("ExternalName", "the Service routes to an external host; use the dependency-latency fault"),
     "clusterIP": ("None", f"the Service is headless, so clients connect to its pods directly; {OTHER}"),
     "sessionAffinity": ("ClientIP", "proxy pods would hide client IPs and break affinity; set this field to None"),
     "externalTrafficPolicy": ("Local", _LOCAL),
@@ -123,7 +123,7 @@ def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str
     namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
     for called in port.extension_services():
         if (called.scope, called.name) == (namespace, name):
-            yield f"the API server calls this Service ({called.used_by}), and would be delayed too; {OTHER}"
+            yield f"the API server calls this Service ({called.used_by}), so its requests would be delayed; {OTHER}"
     yield from endpoint_users.find_endpoint_users(port, service).refusals
     query = selector_to_query({"matchLabels": value_at(service, ("spec", "selector"))})
     pods = [pod for pod in port.list_namespace("pod", namespace, query) if not is_terminating(pod)]
@@ -163,7 +163,7 @@ def _port_reasons(service: Json, pods: Sequence[Json], policies: Sequence[Json])
                 f"define a container port named {target} with the same number in all pods"
             )
         elif numbers[0] == API_PORT:
-            yield f"port {entry['port']} targets port {API_PORT}, which toxiproxy uses in the proxy pods; {OTHER}"
+            yield f"port {entry['port']} maps to {API_PORT}, which the proxy pods reserve for toxiproxy; {OTHER}"
         for labels in different.values() if len(numbers) == 1 and policies else ():
             names = frozenset(port_names(numbers[0], pods))
             traffic = Traffic(service["metadata"]["namespace"], labels, numbers[0], names)

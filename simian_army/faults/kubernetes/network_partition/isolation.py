@@ -40,7 +40,7 @@ class Isolation(Value):
         peers, cidrs = _peers(fault), _cidrs(fault)
         if peers and cidrs:
             raise Refused(
-                f"{fault.kind}: set `peers` or `cidrs`, not both: NetworkPolicy rules are additive, "
+                f"{fault.kind}: set `peers` or `cidrs`, not both. NetworkPolicy rules are additive, "
                 "so each setting would allow traffic that the other blocks"
             )
         return cls(DIRECTIONS[direction], peers, cidrs)
@@ -86,7 +86,7 @@ def _cidrs(fault: Fault) -> tuple[str, ...]:
         raise Refused(f"{fault.kind}: `cidrs` is not valid ({error}); {advice}") from error
     if any(network.prefixlen == 0 for network in networks):
         raise Refused(
-            f"{fault.kind}: cidrs {cidrs!r} includes a /0 network; "
+            f"{fault.kind}: `cidrs` must not include a /0 network (got {cidrs!r}); "
             "list narrower networks, or omit `cidrs` to block all traffic"
         )
     return tuple(map(str, networks))
@@ -147,7 +147,7 @@ def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
     rollouts = [(daemon_set, ready, nodes) for daemon_set, ready, nodes in rollouts if nodes > 0]
     for daemon_set, ready, nodes in rollouts:
         if ready >= nodes:
-            detail = f"probably enforced: {daemon_set} is ready on {ready} of {nodes} nodes"
+            detail = f"NetworkPolicies are probably enforced, because {daemon_set} is ready on {ready} of {nodes} nodes"
             return Evidence(holds=True, detail=detail)
     if not rollouts:
         detail = "found no network plugin known to enforce NetworkPolicies; set `enforcer` to your plugin's DaemonSet"

@@ -45,12 +45,12 @@ class NetworkPartition(KubernetesFault):
     target_kind = "pod"
     other_marked_kinds = (POLICY,)
     restores = ("metadata.labels",)
-    without_agent = "the fault remains until the pod is replaced, an agent starts, or you revert it"
+    without_agent = "the fault remains until you revert it, a new agent reverts it, or the pod is replaced"
     params = {
         "direction": Param(str, "the direction of the traffic to block", default="both", choices=tuple(DIRECTIONS)),
         "peers": Param(
             dict[str, str],
-            "labels of the pods to block, in any namespace; traffic to or from non-pod addresses is blocked too",
+            "block traffic to or from pods with these labels, in any namespace; non-pod addresses are blocked too",
             example={"app": "cart"},
         ),
         "cidrs": Param(
@@ -59,13 +59,13 @@ class NetworkPartition(KubernetesFault):
             example=["10.1.0.0/16"],
         ),
         "enforcer": Param(
-            str, "DaemonSet that enforces policies, as NAMESPACE/NAME; by default, known network plugins are detected"
+            str, "NAMESPACE/NAME of the DaemonSet that enforces network policies; auto-detected for known plugins"
         ),
     }
     undo = {
-        "label": f"the value of the label {LABEL} that the fault puts on the pod",
-        "struck": "the fault's target, needed to verify the signature in the fault's annotation",
-        "bearers": "the kind/namespace/name of the NetworkPolicy that the fault creates and annotates",
+        "label": f"the value that the fault sets for the pod's {LABEL} label",
+        "struck": "the target, stored so that the fault's signed annotation can be verified",
+        "bearers": "the NetworkPolicy that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = (
         *allow("get,patch", "pods"),
@@ -110,7 +110,7 @@ class NetworkPartition(KubernetesFault):
         if policy.read() is None:
             return Evidence(holds=False, detail="the fault's NetworkPolicy no longer exists")
         enforced = observe_enforcement(self.port, fault.params.get("enforcer") or "")
-        return replace(enforced, detail=f"the policy selects the pod; {enforced.detail}")
+        return replace(enforced, detail=f"the NetworkPolicy selects the pod; {enforced.detail}")
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         policy = CreatedObject(self.port, POLICY, fault)
@@ -162,6 +162,6 @@ def _label(pod: Json) -> str | None:
 
 def _remove_label(pod: Json, value: str) -> UndoPatch:
     if _label(pod) != value:
-        return UndoPatch([], "the label was removed or changed by another user or controller, so it was left as is")
+        return UndoPatch([], "the label was not reverted, because another user or controller removed or changed it")
     unchanged = {"op": "test", "path": _LABEL_PATH, "value": value}
     return UndoPatch([unchanged, {"op": "remove", "path": _LABEL_PATH}], "label removed", certain=True)

@@ -146,7 +146,7 @@ def hang(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
 
     pod.wait_until(is_over, limit + BUSY + 30)
     if max(waited(), longest()) >= limit:
-        evidence = f"requests hang for over {limit:g} s while {dependency.name} does not respond"
+        evidence = f"requests hang for over {limit:g} s when {dependency.name} is unresponsive"
         return Stage(evidence, weakness(WeaknessId.NO_TIMEOUT, evidence))
     pod.wait_until(lambda: pod.exits() != before, 1)  # a crash ends a request just as a timeout does
     if pod.exits() != before or pod.containers_with_event("Killing", fresh=True):
@@ -173,7 +173,8 @@ def _explain_restart(pod: RunningPod, before: Mapping[str, int], after: str, *, 
     if killed := pod.containers_with_event("Killing", fresh=True):
         if not is_quiet:
             return Stage(
-                f"a probe restarted container {killed[0]}, possibly because of the test requests", is_complete=False
+                f"container {killed[0]} failed a probe and was restarted, possibly because of the test requests",
+                is_complete=False,
             )
         # An eviction by the kubelet causes the same Event, but no restart.
         name, earlier = killed[0], before.get(killed[0], 0)

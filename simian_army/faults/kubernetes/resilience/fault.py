@@ -78,9 +78,9 @@ class ResilienceTests(KubernetesFault):
     unavailable = NOBODY
     without_agent = "Kubernetes stops the test pod at its deadline; the stopped pod remains until you revert the fault"
     params = {
-        "only": Param(list[str], "tests to run; by default all tests", choices=(STARTUP, SHUTDOWN, DEPENDENCY)),
+        "only": Param(list[str], "tests to run; defaults to all tests", choices=(STARTUP, SHUTDOWN, DEPENDENCY)),
         "request": Param(
-            str, "URL path to request; by default the path in the `simian-army/request` annotation", example="/products"
+            str, "URL path to request; defaults to the `simian-army/request` annotation", example="/products"
         ),
         "port": Param(str, "name or number of the port to test; by default the Service's first HTTP port"),
         "headers": Param(dict[str, str], "additional HTTP headers"),
@@ -193,7 +193,7 @@ class ResilienceTests(KubernetesFault):
         endpoint, isolation = find_endpoint(workload, services, params), isolate(port, workload, services)
         if isolation.gated_because not in ("", SELECTS_ALL) and not params.get("attended"):
             reason = (
-                "the test pod must keep that label; errors from the pod could then appear in the service's metrics. "
+                "the test pod must keep that label. As a result, test errors could appear in the service's metrics. "
                 "To accept this risk, run `simian test` manually"
             )
             raise Refused(f"{isolation.gated_because}, so {reason}")

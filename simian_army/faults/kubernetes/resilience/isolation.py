@@ -77,7 +77,7 @@ def isolate(port: KubernetesResiliencePort, workload: Workload, services: Sequen
     return Isolation(labels, _priority_class(port), gated_because)
 
 
-SELECTS_ALL = "a PodDisruptionBudget selects the test pod regardless of its labels"
+SELECTS_ALL = "a PodDisruptionBudget selects the test pod no matter which labels the pod has"
 
 
 def _first(reasons: Sequence[str]) -> str:
@@ -126,7 +126,7 @@ def _ignores_gates(port: KubernetesResiliencePort, service: Json) -> Iterator[st
         yield "publishNotReadyAddresses is set"
     balanced = [name for name, value in BALANCED.items() if name in annotations and value in (..., annotations[name])]
     if balanced or any(network_endpoint_groups(annotations)) or find_endpoint_users(port, service).balancers:
-        yield "a load balancer may register the Service's pods directly"
+        yield "a load balancer may target the Service's pods directly"
 
 
 def _priority_class(port: KubernetesResiliencePort) -> str:

@@ -58,7 +58,7 @@ class KilledWhileStarting(NotTested):
     """
 
     def __init__(self, container: str) -> None:
-        super().__init__(f"a probe restarts container {container} before it is ready")
+        super().__init__(f"a failing probe causes container {container} to restart before it is ready")
         self.container = container
 
 
@@ -157,7 +157,10 @@ def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
     """Raise an error if a container was restarted by a probe or keeps exiting; otherwise return True."""
     if pod.started and (killed := pod.containers_with_event("Killing")):
         if pod.ready and any(not request.error for request in pod.since(pod.ready)) and not endpoint.lacks_path:
-            raise NotTested(f"the baseline check failed: a probe restarted container {killed[0]} before the test began")
+            raise NotTested(
+                f"the baseline check failed: container {killed[0]} was restarted before the test began, "
+                "because it failed a probe"
+            )
         raise KilledWhileStarting(killed[0])
     for name, count in pod.exits().items():
         if count >= ENOUGH:

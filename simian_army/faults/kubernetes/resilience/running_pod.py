@@ -224,7 +224,7 @@ class RunningPod(Struct):
         if self.is_deleted:
             return
         if self.port.clock.monotonic() - self._last_news > SILENCE:
-            raise NotTested(f"the test pod could not be monitored for {SILENCE:g} s: {problem}")
+            raise NotTested(f"received no updates from the test pod for {SILENCE:g} s: {problem}")
         self._check_pod()
         self._note_start()
 

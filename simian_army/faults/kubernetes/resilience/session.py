@@ -148,7 +148,7 @@ class Session(Struct):
         self.progress.update(self.report, f"trying {change.summary}")
         retest = check_startup(self._start(change.apply(self.template)), endpoint)
         self.template = change.apply(self.template)
-        note = f"The pod starts only with {change.summary}, so the other tests ran with that change."
+        note = f"The pod started only after it was given {change.summary}, so the other tests also used that probe."
         self.report = replace(self.report, notes=(*self.report.notes, note))
         found = weakness(WeaknessId.KILLED_WHILE_STARTING, evidence)
         if not retest.weaknesses and (retest.is_complete or endpoint.lacks_path):
@@ -199,7 +199,7 @@ class Session(Struct):
         yield stage
         if not endpoint.path:
             remedy = NO_PATH if endpoint.lacks_path else "add --request /PATH if the port serves HTTP"
-            yield Stage(f"the timeout and reconnection tests need HTTP requests: {remedy}", is_complete=False)
+            yield Stage(f"the timeout and reconnection tests need an HTTP path to request: {remedy}", is_complete=False)
             return
         if stage.ruled_out:  # otherwise a restart has reset its connections
             stage = dependency_tests.restore(self.pod, dependency, settings.reconnect.total_seconds())

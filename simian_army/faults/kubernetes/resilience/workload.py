@@ -20,7 +20,7 @@ _DISKS = frozenset(
 _NO_SURGE = (0, "0", "0%")
 _UNSUITABLE = {
     "statefulset": "each StatefulSet pod has its own identity and storage, so an extra pod is unsafe",
-    "daemonset": "a DaemonSet runs one pod on each node, so an extra pod is unsafe",
+    "daemonset": "a DaemonSet runs one pod on each node, so it is unsafe to add a test pod",
 }
 
 
@@ -98,7 +98,7 @@ def _current_template(running: Json, replica_sets: Sequence[Json]) -> dict[str, 
 
 def _strategy_problems(running: Json) -> Iterator[str]:
     if at(running, "spec.strategy.type") == "Recreate":
-        yield "the workload uses the Recreate strategy, so running an extra pod may be unsafe"
+        yield "the workload never runs old and new pods together (Recreate strategy), so a test pod may be unsafe"
     if any(at(running, f"spec.strategy.{kind}.maxSurge") in _NO_SURGE for kind in ("rollingUpdate", "canary")):
         yield "the workload's maxSurge is 0, so running an extra pod may be unsafe"
 

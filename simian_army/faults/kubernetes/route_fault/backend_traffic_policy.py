@@ -82,7 +82,7 @@ class TrafficPolicyRoutes(Routes):
         others = [str(target.get("kind")) for target in named if str(target.get("kind")).lower() not in ROUTE_KINDS]
         if others or value_at(self.obj, ("spec", "targetSelectors")):
             problem = f"the policy applies to {f'a {others[0]}' if others else 'routes selected by label'}"
-            fix = "choose a policy whose targetRefs name only HTTPRoutes and GRPCRoutes"
+            fix = "choose a policy whose targetRefs contain only HTTPRoutes and GRPCRoutes"
             raise Refused(f"{fault.target}: {problem}, so the affected workloads cannot be determined; {fix}")
         for kind in dict.fromkeys(str(target["kind"]).lower() for target in named):
             present = {route["metadata"]["name"]: route for route in port.list_namespace(kind, fault.target.scope)}

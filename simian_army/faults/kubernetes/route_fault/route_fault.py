@@ -51,7 +51,7 @@ class RouteFault(KubernetesFault):
     params = {
         "latency": Param(
             int,
-            f"delay to add; by default {DEFAULT_DELAY}, or no delay if `status` or `grpc_status` is set",
+            f"delay to add; defaults to {DEFAULT_DELAY} (or to no delay if `status` or `grpc_status` is set)",
             least=1,
             most=60_000,  # clients time out much sooner, and the limit keeps a typo harmless
             unit="milliseconds",
@@ -147,7 +147,7 @@ class RouteFault(KubernetesFault):
         routes, wanted = ROUTES[fault.target.kind](obj), (fault.undo or {}).get("fault")
         faults = [field.value for field in routes.fault_fields()]
         count = sum(value == wanted for value in faults)
-        in_place = f"the fault is set in {count} of the resource's {len(faults)} fault injection fields"
+        in_place = f"the fault is present in {count} of {len(faults)} fault injection fields"
         if not count or not marks.is_marked(obj):
             return marks.marked_evidence(in_place, is_changed=bool(count), is_marked=marks.is_marked(obj))
         conditions = routes.conditions()

@@ -225,7 +225,10 @@ def _fit_to_type(fault: Fault, secret: Json, after: str | None) -> str | None:
             f"{fault.target}: a Secret of type {kind} requires a non-empty {key}; set `value` to a different SSH key"
         )
     if kind == "kubernetes.io/basic-auth" and after is None and not _has_other_login(secret, key):
-        raise Refused(f"{fault.target}: a Secret of type {kind} needs a username or password; use `change: empty`")
+        raise Refused(
+            f"{fault.target}: a Secret of type {kind} must have a username or password key; "
+            "use `change: empty` instead of removing the key"
+        )
     if key != _DOCKER_KEYS.get(kind):
         return after
     if after is None or not _is_json_object(after or _EMPTY_JSON):
