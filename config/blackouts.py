@@ -30,7 +30,7 @@ from simian_army.scheduler.calendars.holidays import (
 
 REFRESH = {"url": timedelta(minutes=10), "file": timedelta(seconds=2)}
 STALE = {"url": timedelta(hours=1), "file": timedelta(minutes=1)}
-"""The default cache settings for iCalendar feeds. There is one set for URLs and one for local files.
+"""The default cache durations for an iCalendar feed, depending on whether it comes from a URL or a local file.
 
 ``REFRESH`` is how often the calendar is reloaded, and ``STALE`` is how long a cached copy stays valid.
 """

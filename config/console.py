@@ -12,7 +12,7 @@ LISTEN = "127.0.0.1:9107"
 
 
 class ConsoleSection(Section):
-    """Settings for the web console that `simian console` opens. If this section is set, the agent serves it too."""
+    """Settings for the web console (`simian console`). If this section is set, the agent also serves the console."""
 
     listen: str = Field(
         default=LISTEN,

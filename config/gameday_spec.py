@@ -84,7 +84,7 @@ class ObjectStep(Section):
 
 
 class GameDaySpec(Section):
-    """A sequence of faults. Without a schedule, the game day runs once on creation and after each spec change."""
+    """A sequence of faults. Without a schedule, the game day runs when it is created and whenever its spec changes."""
 
     steps: tuple[ObjectStep, ...] = Field(
         max_length=MOST_STEPS,
@@ -135,7 +135,7 @@ class GameDaySpec(Section):
 def read_spec(values: object, namespace: str, settings: Settings) -> GameDaySpec:
     """Parse and validate the spec of a GameDay resource in ``namespace``.
 
-    Error messages never reveal the names of monkeys or probes that only other namespaces may use.
+    Error messages never reveal the names of monkeys or probes that are restricted to other namespaces.
 
     Raises:
         LocatedError: the spec is invalid. The exception lists every error by its key under ``spec``.

@@ -12,7 +12,7 @@ NAME = r"^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?)?$"
 
 
 class HaltSection(Section):
-    """Settings for the halt file and the halt ConfigMap. Either one stops all faults, even if the ledger is down."""
+    """Settings for the file and the ConfigMap that you can use to halt all faults, even if the ledger is down."""
 
     file: str = Field(
         default="simian.halt",

@@ -18,7 +18,7 @@ from simian_army.judge.model import FATAL, Metric, Role, Rules
 from simian_army.platforms.promql import Query
 
 FEWEST_SAMPLES = 10
-"""The minimum number of samples that a meaningful comparison requires."""
+"""The minimum number of samples needed for a meaningful comparison."""
 
 MemberQuery = Annotated[
     Query,

@@ -114,8 +114,8 @@ def load_monkeys(path: Path, vet: Vet = allow_any_plugin) -> tuple[MonkeyEntry, 
 def load_for_serving(path: Path) -> LoadedConfig:
     """Load just the sections that the canary comparison server needs.
 
-    These are ``comparisons``, ``serve`` and, for CloudWatch, ``platforms.aws``. The file may omit all other sections,
-    which are replaced with unused placeholder values.
+    These are ``comparisons``, ``serve`` and, for CloudWatch, ``platforms.aws``. All other sections are ignored, and may
+    be omitted from the file.
 
     Raises:
         ConfigError: these sections are invalid, a key is unknown, or there is no comparison.

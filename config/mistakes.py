@@ -1,4 +1,4 @@
-"""Load a YAML file into a section class, and find the line number of each error."""
+"""Parse a YAML file into a configuration object, and find the line number of each error."""
 
 from __future__ import annotations
 

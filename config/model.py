@@ -91,7 +91,10 @@ class FieldInfo(Value):
 
     @property
     def annotation(self) -> Any:
-        """Return the key's type. Evaluation is slow, so it is deferred until a file uses the key."""
+        """Return this configuration key's type.
+
+        Type hints are slow to evaluate, so each is evaluated only when a file uses its key.
+        """
         return _evaluate(self.section, self.hint)
 
 
@@ -105,7 +108,7 @@ def Field(*, default: Any = REQUIRED, **more: Any) -> Any:  # noqa: N802 - as in
 
 
 class BeforeValidator(Value):
-    """``Annotated`` metadata that transforms or rejects a raw value before it is converted to the type."""
+    """``Annotated`` metadata that transforms or rejects a raw value before it is converted to the field's type."""
 
     function: Callable[[Any], Any]
 

@@ -68,8 +68,8 @@ def _located(problems: Sequence[Problem]) -> LocatedError:
 def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") -> tuple[Any, Sequence[Problem]]:
     """Try to create the plug-in, and return ``(instance, problems)``. The instance is None if it was not created.
 
-    For a guard plug-in, only the parameter names are checked. Creating a broken guard here would make the whole
-    configuration invalid, which would also prevent reverts. A guard that later fails to load denies every fault.
+    Guard plug-ins are not created here; only their parameter names are checked. Otherwise, an error in one guard would
+    invalidate the whole configuration and prevent reverts. If a guard fails to load later, every fault is denied.
     """
     problems = _wrong_names(plugin, arguments)
     if problems or plugin.kind == "guard" or plugin.make is None:
@@ -102,7 +102,7 @@ def _wrong_names(plugin: Plugin, arguments: Mapping[str, Any]) -> list[Problem]:
 
 
 def _keys_beside(kind: str) -> Collection[str]:
-    """Return the keys that belong directly in a monkey, notifier or guard entry, rather than under its ``with``."""
+    """Return the top-level keys of a monkey, notifier or guard entry. These do not belong in its ``with`` section."""
     sections = {"monkey": MonkeyEntry, "notifier": NoticeSection, "guard": GuardPlugin}
     return {key for field in fields_of(sections[kind]).values() for key in field.keys}
 

@@ -35,7 +35,7 @@ S = TypeVar("S", bound=Section)
 
 
 class WrongValue(LocatedError):
-    """A value has the wrong type or size for its key. The message ends with the key's description."""
+    """A setting's value has the wrong type or size. The setting's help text is appended to the message."""
 
     def __init__(self, message: str) -> None:
         super().__init__([("", message, None)])

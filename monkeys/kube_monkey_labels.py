@@ -47,7 +47,7 @@ class LabelledPace(Value):
     def pace(self) -> Pace:
         """How often the workload is targeted: once every ``mean_days`` working days, on average.
 
-        If a fault falls on a day when the monkey does not run, it is skipped rather than postponed.
+        A fault that is due on a day when the monkey does not run is skipped, not postponed.
         """
         return Pace(self.mean_days)
 

@@ -1,4 +1,4 @@
-"""Random target selection for monkeys: the number of targets that a mode selects, and seeded shuffling."""
+"""Helpers for choosing targets at random: work out how many a monkey should pick, and shuffle them reproducibly."""
 
 from __future__ import annotations
 

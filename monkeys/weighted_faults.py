@@ -40,7 +40,7 @@ def parse_fault_name(key: str, value: object) -> str:
     """Validate and return the name of a fault kind.
 
     Raises:
-        ValueError: the value is not a non-empty string.
+        ValueError: the value is empty or is not a string.
     """
     if not isinstance(value, str) or not value:
         raise ValueError(f"{key}: {value!r} is not the name of a fault kind; use a name such as pod-evict")
@@ -61,9 +61,8 @@ def parse_fault_params(key: str, value: object) -> Json:
 def propose_fault(faults: Sequence[WeightedFault], target: Target, seed: float) -> Fault:
     """Propose a fault for the target, chosen at random in proportion to the weights.
 
-    The remaining faults are shuffled by weight and attached as fallbacks in ``Fault.instead``. If the chosen fault does
-    not apply to the target, the first applicable fallback is injected. The same seed and target always give the same
-    order.
+    The other faults become fallbacks (``Fault.instead``), in weighted random order. If the chosen fault does not apply
+    to the target, the first applicable fallback is injected. The same seed and target always give the same order.
     """
     rng = Random(f"{seed!r}/{target.id}")  # noqa: S311 - must be reproducible, not secret
     # Efraimidis-Spirakis weighted shuffle: sort by random ** (1 / weight), descending. The first element of any subset

@@ -28,7 +28,7 @@ UNREADABLE = Fix("other", "make sure that the calendar can be read; an unreadabl
 
 
 class BlackoutGuard(Value):
-    """Deny faults during a blackout of the fleet or an affected workload.
+    """Deny faults during a blackout window that applies to the fleet or to an affected workload.
 
     ``windows`` apply to the whole fleet, in the time zone ``zone``. ``calendars`` holds additional blackouts, which an
     object selects with the label ``simian-army/calendar``. The guard looks for that label on the target, on every other
@@ -99,7 +99,7 @@ class BlackoutGuard(Value):
     def _end(self, now: datetime, windows: Sequence[BlackoutWindow | NamedCalendar]) -> tuple[datetime | None, str]:
         """Return the end of the blackout, both as a datetime (None if unknown) and as text for messages.
 
-        Overlapping windows extend each other.
+        Overlapping windows count as one continuous blackout.
         """
         try:
             moment = free_from_all(windows, now, self.zone)

@@ -22,14 +22,14 @@ from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 HOUR = timedelta(hours=1)
 
 LATE_START = timedelta(seconds=30)
-"""The maximum tolerance for rate limits and cooldowns, that is, how early a fault may start. See ``late_start``.
+"""A fault may start at most this long before a cooldown or rate limit would allow it. See ``late_start``.
 
 Faults start slightly after their scheduled time, so two hourly faults can be just under an hour apart. Without this
 tolerance, `cooldown: 1h` would deny every other run of a monkey with `every: 1h`.
 """
 
 LISTED = 5
-"""The maximum number of groups that a ``max_percent`` denial lists. The rest appear as a count."""
+"""The maximum number of groups to name when ``max_percent`` denies a fault. The rest appear as a count."""
 
 LABELS = {"zone": "topology.kubernetes.io/zone", "region": "topology.kubernetes.io/region"}
 """The Kubernetes labels that hold a node's zone and region."""
@@ -72,7 +72,7 @@ class BudgetGuard(Value):
         return Verdict(self.name, not full, reason, final=any(count.final for count in full), fix=fix, key=keys)
 
     def looks_back_to(self, now: datetime) -> datetime:
-        """Return the earliest time from which fault history is needed to check the limits."""
+        """Return the start of the period whose faults count towards the limits."""
         budgets = (self.fleet, *self.monkeys.values())
         return min((start for limits in budgets for start in limits.since(now, self.week)), default=now)
 
@@ -99,9 +99,10 @@ class BudgetGuard(Value):
 
 
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Yield advice to wait until an active fault ends, for exhausted limits (``full``) that have no specific fix.
+    """Suggest waiting until an active fault ends, if a limit has been reached and there is no better advice for it.
 
-    The advice also suggests raising those limits, unless they include ``per_group`` or ``max_percent``.
+    ``full`` lists the limits that have been reached. Raising them is suggested too, unless they include ``per_group``
+    or ``max_percent``.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -143,7 +144,7 @@ class Limits(Value):
     cooldown: Gap | None = None
 
     def since(self, now: datetime, week: WorkingWeek) -> Iterator[datetime]:
-        """Yield the start of each time-based limit's window. For ``per_hour``, this is one hour before ``now``.
+        """For each time-based limit, yield the time from which faults count, such as an hour ago for ``per_hour``.
 
         The time-based limits are ``per_hour``, ``per_day`` and ``cooldown``.
         """
@@ -362,9 +363,9 @@ class BudgetCounter(Value):
     def _refuse(self, group: str, members: Mapping[str, Target], percent: int) -> Iterator[Refusal]:
         """Yield a refusal if the fault would stop more of a group's pods or instances than ``max_percent`` allows.
 
-        ``members`` holds the pods or instances that would be stopped, by ID. Any limit above 0% allows at least one. If
-        the limit could round down to zero, one pod of a two-replica workload could prevent its node from ever being
-        drained.
+        ``members`` holds the pods or instances that would be stopped, by ID. A limit above 0% always allows at least
+        one to be stopped. Otherwise the limit could round down to zero for a two-replica workload, whose nodes could
+        then never be drained.
         """
         scene, health = self.scene, (self.scene.group_health or {}).get(group)
         size = None if health is None or health.whole is None else health.wanted
@@ -420,7 +421,7 @@ class BudgetCounter(Value):
 
 
 def late_start(period: timedelta) -> timedelta:
-    """Return the tolerance for a cooldown or rate limit. A fault may start this long before the period has elapsed.
+    """Return how early a fault may start, relative to the end of a cooldown or rate limit ``period``.
 
     This tolerance allows for small scheduling delays. It is ``LATE_START`` or 5% of the period, whichever is shorter.
     """
@@ -441,10 +442,10 @@ def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
 
 
 def _is_similar(target: Target, attempt: Attempt) -> bool:
-    """Return whether an earlier fault counts against the per-group limits of a node or an ungrouped target.
+    """Return whether an earlier fault counts as being in the same group as ``target``, a node or an ungrouped target.
 
-    For these limits, the ungrouped targets in one scope (such as a namespace) form one group. All nodes form another,
-    even if they have an owner.
+    For per-group limits, all ungrouped targets in one scope (such as a namespace) form one group. All nodes form
+    another, even if they have an owner.
     """
     # Only nodes have an empty scope, so comparing scopes is enough to recognize an earlier fault on a node.
     return attempt.scope == target.scope and (target.kind == "node" or not attempt.group)

@@ -32,7 +32,7 @@ def setting_for(platform: str, *names: str) -> str:
 class IdentityGuard(Value):
     """Deny faults on any cluster, account or region that the configuration does not name.
 
-    A dry run skips the ID and region checks. Each attribute is keyed by platform:
+    A dry run does not check ``known`` or ``regions``. These attributes are keyed by platform:
 
     - ``known``: the allowed cluster UID, accounts or endpoints. A platform with no entry gets no faults.
     - ``servers``: the expected API URL. With no entry, the URL is not checked.
@@ -45,7 +45,7 @@ class IdentityGuard(Value):
     regions: Mapping[str, frozenset[str]] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Compare the platform's identity with the configuration.
+        """Check that the connected cluster, account or server is the one that the configuration specifies.
 
         A denial is final (no other target is tried), because all targets in a run share one platform. The exception is
         a denial based on the region, since targets can be in different regions.

@@ -45,7 +45,7 @@ class IrreversibleGuard(Value):
     allow: frozenset[str] = frozenset()
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check whether the fault can be undone. A fault whose kind is not listed in ``kinds`` is denied."""
+        """Check whether the fault can be undone. If that is unknown for this kind of fault, deny the fault."""
         kind = scene.fault.kind
         reversibility = self.kinds.get(kind)
         if reversibility is None:

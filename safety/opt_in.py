@@ -6,8 +6,8 @@ workload or namespace. ``<use>`` is the kind of monkey, such as ``chaos``, and `
 
 - Any other value of ``simian-army/<use>`` denies the fault.
 - If the level has ``simian-army/<use>.<fault>`` labels, only the faults that they enable are allowed.
-- If the level has neither kind of label, the decision falls to any labels of other tools that the configuration
-  accepts. Some of those count only on workloads.
+- If the level has neither kind of label, other tools' labels are checked, provided that the configuration accepts them.
+  Some of those labels apply only to workloads.
 
 A fault kind with ``own_opt_in`` is allowed only by ``simian-army/<use>.<fault>``; the other labels can only deny it.
 
@@ -47,7 +47,7 @@ SIMILAR = 0.8  # minimum similarity (1 is identical) at which a name counts as a
 OTHER_USE = {"simian-army/chaos": "monkeys with `use: chaos`", "simian-army/latency": "monkeys with `use: latency`"}
 """Maps each opt-in label to a description of the monkeys that it enables.
 
-A denial includes this description if the target has opted in to one kind of monkey, but the fault is from another.
+The description appears in the denial message when a target has the opt-in label for the wrong kind of monkey.
 """
 NEEDS_NO_LABEL = frozenset({"node"})  # the ``blast-radius`` guard checks the consent of a node's pods
 NO_WORKLOAD = frozenset({"Namespace", "ReplicaSet"})  # a ReplicaSet has the same labels as its pods
@@ -193,7 +193,7 @@ def _short_name(key: str) -> str:
 
 @lru_cache(maxsize=4096)
 def _label_meant(key: str, use: str, fault: str) -> str:
-    """Return the label that ``key`` was probably meant to be, or an empty string if it is correct or unrelated."""
+    """If ``key`` looks like a misspelled Simian Army label, return the correct label; otherwise an empty string."""
     labels = (CALENDAR, SPARE_ON, f"simian-army/{use}", f"simian-army/{use}.{fault}")
     name = _short_name(key)
     if key in (OPT_OUT, annotation_key(SPARE_ON)) or key in labels:
@@ -227,7 +227,7 @@ def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, F
 
 
 def _only_own(decision: LevelConsent, key: str) -> LevelConsent:
-    """Require the fault-specific opt-in label ``key``: if any other label allowed the fault, deny it instead."""
+    """Return ``decision``, changed to a denial if the target opted in with a label other than ``key``."""
     if not decision.allowed or decision.label == key:
         return decision
     why = f" is not enough: this fault requires its own opt-in, so set {key}=enabled"
@@ -235,7 +235,7 @@ def _only_own(decision: LevelConsent, key: str) -> LevelConsent:
 
 
 def _decide_by_others(labels: Mapping[str, str], others: Mapping[str, ForeignLabel]) -> LevelConsent | None:
-    """Decide whether an object has opted in through the labels of other chaos tools, or return None if it has none.
+    """Decide whether another chaos tool's label opts the object in. Return None if the object has no such label.
 
     If the object has several of these labels, all of them must allow the fault.
     """

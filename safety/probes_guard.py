@@ -59,10 +59,10 @@ class ProbesGuard(Value):
         return Verdict(self.name, not problems, reason, final=final, fix=FIX if problems else None)
 
     def cannot_compare(self, scene: Scene) -> str:
-        """Explain why the monkey's canary judge would be unable to evaluate this fault.
+        """Explain why the metrics of the affected and control groups could not be compared during this fault.
 
-        Return an empty string if the judge can evaluate it, if the fault has already started, or if the monkey has no
-        judge.
+        Return an empty string if they can be compared, the fault is already active, or the monkey has no ``judge``
+        section.
         """
         compare = None if scene.held else self.judges.get(scene.entry)
         return compare(replace(scene.fault, others=scene.blast_radius or ()), scene.peers) if compare else ""

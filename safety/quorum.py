@@ -276,7 +276,7 @@ class QuorumGuard(Value):
             yield Refusal(f"the workload is not stable: {health.moving} (safety.quorum.whole)", CHANGING)
 
     def _size_fix(self, group: _Group, count: MemberCount) -> Fix:
-        """Return advice, such as adding replicas, for a fault that would leave too few pods or instances ready."""
+        """Suggest a fix, such as adding replicas, when a fault would leave too few pods or instances ready."""
         wanted, going = count.health.wanted, len(count.going)
         if going > 1:
             return group.fewer_at_once(going)
@@ -291,7 +291,7 @@ class QuorumGuard(Value):
         return MISSING if count.missing > 0 else OTHERS_OPEN
 
     def _verdict(self, allowed_reason: str, refusals: list[Refusal] | None = None) -> Verdict:
-        """Deny if there are any refusals, combining their reasons and fixes. Otherwise allow."""
+        """Combine the reasons and fixes in ``refusals`` into one denial. If there are none, allow the fault."""
         if not refusals:
             return Verdict(self.name, allowed=True, reason=allowed_reason)
         reasons = list(dict.fromkeys(refusal.reason for refusal in refusals))
@@ -301,7 +301,7 @@ class QuorumGuard(Value):
 
 
 def goes(other: Target) -> bool:
-    """Return True if the fault makes ``other``, a pod or instance, unavailable to its workload.
+    """Return True if the fault would take the pod or instance ``other`` out of service.
 
     For example, ``other`` may be a pod on a node that is being drained. Return False if it belongs to no workload, is
     already terminating or will keep running.

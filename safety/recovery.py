@@ -34,7 +34,7 @@ class RecoveryGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny the fault if it would affect a group that is blocked because of a failed run.
 
-        The denial suggests `simian analyse` for the first such run.
+        The denial suggests running `simian analyse` on the failed run (the first one, if there are several).
         """
         # ``stopped`` is set on a failed fault until its run has been analysed.
         bad_runs = [(attempt, attempt.stopped) for attempt in scene.recent if attempt.stopped]
@@ -59,7 +59,7 @@ def _describe_runs(bad_runs: Sequence[tuple[Attempt, StoppedGroup]]) -> str:
 
 
 def describe_run(attempt: Attempt, stopped: StoppedGroup) -> str:
-    """Return a message that names the workloads blocked by a failed run, with the time and cause of the failure."""
+    """Describe a failed run: when and why it failed, and which workloads get no further faults as a result."""
     since = f"{stopped.since.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
     fault = f"{attempt.kind or 'a fault'} on {attempt.name or attempt.target}"
     groups = join_first([attempt.group or attempt.name or attempt.target, *stopped.groups], LISTED + 1)

@@ -82,7 +82,7 @@ class ZoneGuard(Value):
     monkeys: Mapping[str, Segment] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check that the target's zone is in the segment. If the target spans several zones, all of them must be."""
+        """Check that the monkey's ``segment`` setting allows every zone that the target runs in."""
         segment = self.monkeys.get(scene.entry)
         if segment is None or not segment.zones:
             return _unrestricted(ZONE, scene.entry)

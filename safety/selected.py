@@ -1,4 +1,4 @@
-"""The ``select`` guard: applies the criteria in a monkey's ``select`` that the platform's API cannot apply itself."""
+"""The ``select`` guard: filters a monkey's targets by the criteria that the platform's API cannot evaluate."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class SelectQueries(Value):
 
 
 class SelectGuard(Value):
-    """Deny faults on targets that fail a `select` condition which the platform's API cannot evaluate.
+    """Deny faults on targets that do not match `select`, in cases where the platform's API cannot filter them out.
 
     For example, the Kubernetes API cannot filter by annotation or by age. ``monkeys`` maps each monkey's name to its
     criteria.

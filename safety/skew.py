@@ -18,7 +18,7 @@ ANSWER = Fix("other", "make sure that the server responds promptly and sends a D
 class SkewGuard(Value):
     """Deny faults while the local clock differs from the platform's.
 
-    A difference greater than ``limit`` would make schedules, deadlines and ages wrong by the same amount.
+    ``limit`` is the largest difference allowed. Clock skew distorts schedules, deadlines and the age of targets.
 
     The server's time comes from the Date header, which has a resolution of one second. Request latency is not counted
     as skew.

@@ -82,7 +82,10 @@ class SpareOnGuard(Value):
 
 
 def _values(target: Target, name: str) -> Iterator[tuple[str, str]]:
-    """Yield (object name, value) for each spare-on annotation or label on the target, its owners or its namespace."""
+    """Yield (object name, value) for each ``simian-army/spare-on`` annotation or label that applies to the target.
+
+    The target's owners and namespace are searched as well.
+    """
     yield from _values_in(target.labels, name)
     for level in target.levels:
         if level.labels:  # if the labels are unreadable, the `opt-in` guard denies the fault

@@ -20,7 +20,7 @@ NONE_STUCK = Verdict("stuck", allowed=True, reason="no fault is stuck after a fa
 
 
 class StuckGuard(Value):
-    """Deny faults of the same type or in the same group as a stuck fault (one whose revert keeps failing).
+    """Deny a fault if an earlier one of the same type, or in the same group, is stuck (cannot be reverted).
 
     All faults are denied if the number of stuck faults reaches ``most``, or if a stuck fault's type is unknown.
     """

@@ -20,7 +20,7 @@ LISTED = 10
 """The maximum number of pods listed in a denial message. The rest appear as a count."""
 
 TEMPLATE = "PodTemplate"
-"""The ``kind`` of the entry in ``Target.levels`` that holds the labels of a workload's pod template."""
+"""The ``kind`` that identifies a workload's pod template in ``Target.levels``. That entry holds the pod labels."""
 
 CHOOSE_ANOTHER = Fix("other", "choose another target: if this one is down, the API server may reject every change")
 UNREADABLE = Fix("other", "make sure that the agent can look up the Services behind webhooks and aggregated APIs")
@@ -33,7 +33,7 @@ class WebhooksGuard(Value):
     labels of its pods. An object that creates no pods, such as a ConfigMap, is assumed to affect every pod in its
     namespace.
 
-    ``port`` is the client that looks up the Services that the API server calls. If it is None, all faults are allowed.
+    ``port`` looks up the Services behind webhooks and API services. If ``port`` is None, all faults are allowed.
     """
 
     name: ClassVar[str] = "webhooks"

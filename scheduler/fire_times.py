@@ -172,7 +172,7 @@ class _HasJitter(Protocol):
 def add_jitter(moment: datetime, next_moment: datetime, schedule: _HasJitter, zone: ZoneInfo, rng: Random) -> datetime:
     """Delay ``moment`` by a random amount, up to the schedule's jitter.
 
-    The result is never later than the end of the daily window or the next run.
+    The delay never extends past the next run or past the end of the daily window.
     """
     if not schedule.jitter:
         return moment

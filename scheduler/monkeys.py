@@ -69,7 +69,7 @@ def first_run_outside(
 ) -> datetime | None:
     """Return the first scheduled run time that is later than ``after`` and outside all the blackout ``windows``.
 
-    Return None if no such run is found. ``BLACKOUTS`` limits how many blackout periods the search skips over.
+    Return None if no such run is found. The search gives up after a fixed number of blackouts (``BLACKOUTS``).
     """
     for _ in range(BLACKOUTS):
         at = next(upcoming(schedule, after, zone, seed), None)

@@ -31,7 +31,7 @@ GUARD = "pace"
 SAMPLE_DAYS = 2520
 """The number of days sampled to find how often a monkey runs.
 
-2520 is divisible by 1 to 10, so the sample holds a whole number of cycles for any period of up to 10 days.
+2520 is a multiple of every integer from 1 to 10, so any cycle of up to 10 days divides it evenly.
 """
 HALVINGS = 30  # bisection steps when solving for a probability
 TOLERANCE = 0.02  # holidays may lengthen the mean gap by this fraction
@@ -42,7 +42,7 @@ class Turn(Value):
 
     - ``index``: the zero-based position of this run.
     - ``count``: the number of runs scheduled on that day.
-    - ``no_working_day``: the reason why the day does not count as a working day; empty on a working day.
+    - ``no_working_day``: why this is not a working day; empty if it is one.
     """
 
     run: Run
@@ -63,7 +63,7 @@ class Pacing(Value):
     Args:
         zone: the time zone of the schedules.
         week: the working days.
-        fires: returns the fire times of a monkey on a local day.
+        fires: returns a monkey's scheduled run times on a given date in that time zone.
     """
 
     zone: ZoneInfo = field(default_factory=lambda: ZoneInfo("UTC"))
@@ -82,9 +82,9 @@ class Pacing(Value):
         return Turn(run, day, fires.index(run.at), len(fires), self._no_working_day(day))
 
     def reason_to_skip(self, turn: Turn | None, group: str, pace: Pace) -> str:
-        """Return why this run should skip the workload ``group``, or an empty string if it should be targeted.
+        """Return why this run should skip ``group``, such as a workload, or an empty string if it should not.
 
-        Runs skip a workload at random, so that on average it gets faults at the rate given by ``pace``.
+        A group is skipped at random, so that its average fault rate matches ``pace``.
 
         A manual run (``turn`` is None) never skips a group.
         """
@@ -173,7 +173,7 @@ class FiringDays(Value):
         """Return the expected number of days between consecutive faults on the same workload.
 
         Args:
-            chance: the probability of a fault on a day when the monkey runs and no earlier fault blocks it.
+            chance: the probability of a fault on each day that the monkey runs, once the minimum gap has passed.
             least: the minimum number of days between two faults.
         """
         # Run through the sample twice and count only the second pass, once the initial state no longer matters.
@@ -202,9 +202,10 @@ class FiringDays(Value):
 
 @lru_cache(maxsize=65536)
 def _select_fires(seed: str, chance: float, count: int) -> frozenset[int]:
-    """Randomly choose which of a day's ``count`` runs should inject a fault into a workload, and return their indexes.
+    """Randomly choose the runs that will inject a fault into a workload on one day, and return their indexes.
 
-    ``chance`` is how many runs to choose on average. For example, 0.2 chooses one run on about one day in five.
+    ``count`` is the number of runs that day, and ``chance`` is how many to choose on average. For example, 0.2 chooses
+    one run on about one day in five.
     """
     rng = Random(seed)  # noqa: S311 - must be reproducible, not secret
     whole = floor(chance)

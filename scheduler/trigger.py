@@ -33,8 +33,8 @@ SOON = timedelta(seconds=6)
 PAUSE = timedelta(seconds=0.3)
 """The minimum delay between scheduling a run and preparing for it (see ``SOON``).
 
-A monkey's next run is scheduled just as its current run starts. If runs are only seconds apart, preparation for the
-next one would begin immediately without this delay, and could slow down the current one.
+A monkey's next run is scheduled just as its current run starts. When runs are only seconds apart, this delay keeps the
+preparation for the next run from slowing down the current one.
 """
 EARLY = timedelta(milliseconds=50)  # how early a job may start and still count as due
 HEARTBEAT_INTERVAL = 1.0  # seconds
@@ -59,7 +59,7 @@ class Callbacks(Value):
 
 
 class MonkeyTrigger(Struct):
-    """Calls ``callbacks`` at each monkey's scheduled times. ``plan`` maps monkey names to those times."""
+    """Triggers the monkeys' runs on schedule. ``plan`` maps each monkey's name to its scheduled times."""
 
     plan: Mapping[str, FireTimes]
     callbacks: Callbacks

@@ -173,7 +173,7 @@ class WorkingWeek(Value):
         return to_latest(day, clock, self.zone) if day else None
 
     def look_back(self, now: datetime, gap: Gap) -> datetime:
-        """Return how far back to look for faults that may still be in their cooldown (``gap``) at the time ``now``.
+        """Return a cut-off time for finding the faults whose cooldown (``gap``) may not have expired by ``now``.
 
         Faults that started before the returned time can be ignored.
         """

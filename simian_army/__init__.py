@@ -13,7 +13,7 @@ else:  # otherwise a type checker would accept any name from this module
     def __getattr__(name: str) -> Any:
         """Import the public names on first use.
 
-        `simian --help` needs none of them, so deferring the import makes it start a third faster.
+        This speeds up `simian --help` by a third, since that command needs none of these names.
         """
         import simian_army.public as public_names
 

@@ -24,7 +24,7 @@ NAMED = 4
 
 
 class Changes(Value):
-    """The changes that kustomize would apply, which cannot be checked without rendering the manifests.
+    """The changes that kustomize would make to the manifests. They can be checked only in kustomize's output.
 
     ``patches`` holds the paths of the patch files to skip. ``sentence`` is a message that gives the user the command to
     render and check the manifests.

@@ -1,4 +1,4 @@
-"""Rules for ECS services: settings that turn the loss of a task or a zone into an outage."""
+"""Rules that check whether an ECS service can survive the loss of a task or a zone."""
 
 from __future__ import annotations
 

@@ -101,7 +101,7 @@ def _on_pods(target: Target, own: Collection[str]) -> Iterator[Problem]:
 
 
 def exemptions_on_namespaces(targets: Iterable[Target]) -> Iterator[Finding]:
-    """Yield a finding for each exemption declared on a target's namespace, where it has no effect."""
+    """Yield a warning for each exemption annotation on a target's namespace. Such annotations have no effect."""
     namespaces = {
         str(namespace["uid"]): (target, _texts(namespace.get("annotations")))
         for target in targets

@@ -18,7 +18,8 @@ DEFAULT_DAYS = 30
 LATEST, BEFORE = 3, 4
 """The sample sizes for detecting that a workload recovers more slowly than it used to.
 
-The last three recovery times are compared with the median of the earlier ones, of which there must be at least four.
+The last three recovery times are compared with the median of all earlier times. At least four earlier times are
+required.
 """
 
 SLOWER, SECONDS = 1.5, 5.0

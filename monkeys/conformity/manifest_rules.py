@@ -17,7 +17,7 @@ POD_RESOURCES = "spec.template.spec.resources"
 PROBE_KINDS = ("httpGet", "tcpSocket", "grpc", "exec")
 REQUIRED = frozenset({"cpu", "memory"})
 PLACEHOLDERS = {"cpu": "CPU", "memory": "MEMORY"}
-"""The placeholders in the suggested command that sets resource requests. The user replaces them with real amounts."""
+"""Placeholders for the CPU and memory requests in a suggested command. The user replaces them with real amounts."""
 
 
 def check_replicas(target: Target) -> Problem | None:

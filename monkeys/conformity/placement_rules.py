@@ -88,7 +88,7 @@ def _check_loss(target: Target, place: str) -> Problem | None:
     """Report a workload that would have too few ready pods if the node or zone with the most pods failed.
 
     At least ``safety.quorum.keep`` pods must remain. If the pods are spread unevenly, the minimums of the workload's
-    PodDisruptionBudget and autoscaler must be met too. They are ignored for evenly spread pods, to avoid false
+    PodDisruptionBudget and autoscaler must be met too. For evenly spread pods, those minimums would cause false
     positives: a budget may exist only to pace evictions, and an autoscaler at its minimum never has spare pods.
     """
     spread, limits = _spread(target.facts, place), limits_of(target.facts)

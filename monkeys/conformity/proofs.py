@@ -28,7 +28,7 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
 
     Return None if any of the following is true:
 
-    - The rule does not name a failure in ``survives``.
+    - The rule does not declare which failure it protects against (``survives``).
     - The failure would take down all of the target's pods.
     - The target has not opted in to faults.
     - The target's fault history, or other data that the rule needs, is missing.

@@ -53,9 +53,9 @@ def least_pods(target: Target) -> int | None:
 def more_pods(target: Target, count: int) -> Problem:
     """Return the advice and the command for scaling a workload to ``count`` pods.
 
-    A command is offered only if the workload already runs several pods, or its autoscaler allows ``count`` pods. A
-    second copy could damage a singleton such as a database, and the manifest does not reveal whether a workload is a
-    singleton.
+    A command is offered only if the workload's autoscaler allows ``count`` pods or, without an autoscaler, if it is a
+    Deployment with several replicas. Any other workload might be a singleton, such as a database, that an extra pod
+    could damage.
     """
     scalers = autoscalers_of(target.facts) or []
     if scalers:

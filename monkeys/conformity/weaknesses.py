@@ -1,6 +1,6 @@
 """Apply exemptions to the weaknesses that resilience tests detect.
 
-Each weakness is treated as a conformity finding, so users exempt a workload from it in the same way as from a rule.
+Each weakness is treated as a conformity finding, so exemptions work the same way as they do for conformity rules.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Read all halt sources concurrently. Faults stop if any source has a halt or cannot be read."""
+"""Read all halt sources concurrently. Faults are stopped if any source reports a halt or cannot be read."""
 
 from __future__ import annotations
 
@@ -68,9 +68,10 @@ class HaltReader(Struct):
         return _summarize(halts, unknown)
 
     def last_read(self, platform: str = "", scopes: Collection[str] = (), max_wait: float = 0.0) -> HaltState:
-        """Return the most recently read state without blocking.
+        """Return the cached halt state without blocking.
 
-        A source that has been unreadable for ``max_wait`` seconds counts as a halt.
+        If a source of halts, such as the halt file, has been unreadable for ``max_wait`` seconds, assume that a halt is
+        set.
         """
         now, halts, unknown = self.clock.monotonic(), list[Halt](), list[Halt]()
         with self._lock:
@@ -116,7 +117,7 @@ class HaltReader(Struct):
         return [SourceAnswer(r.source, () if r.trouble else tuple(r.found.values()), r.trouble) for r in readings]
 
     def close(self) -> None:
-        """Stop starting new reads, and wait briefly for those in progress."""
+        """Prevent new reads, and wait briefly for those in progress to finish."""
         with self._lock:
             self._closed = True
             busy = bool(self._reading)
@@ -168,7 +169,7 @@ class HaltReader(Struct):
 
 
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
-    """Work out which scopes (namespaces) to query in a halt source, given the ``scopes`` that the caller needs.
+    """Return the scopes (namespaces) to check for halts in one source, such as a file or namespace annotations.
 
     A fleet-wide source is always relevant, so the result is ``FLEET``. For a per-namespace source, the result is
     ``scopes`` if the source belongs to ``platform``, and empty otherwise.
@@ -185,8 +186,7 @@ def _halts_in(reading: SourceReading, scopes: frozenset[str]) -> list[Halt]:
 def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:
     """Combine the halts from all sources into one ``HaltState``.
 
-    ``unknown`` holds the halts that are assumed because a source is unreadable. One of those is reported only if no
-    actual fleet-wide halt is active.
+    An unreadable source counts as a halt, and is listed in ``unknown``. An actual fleet-wide halt takes precedence.
     """
     fleet = [halt for halt in halts if not halt.scope]
     first = next(iter([*fleet, *unknown]), None)

@@ -1,4 +1,4 @@
-"""Keep an audit trail of the halt file and halt annotations: one ledger event whenever a halt is set or lifted."""
+"""Record a ledger event whenever a halt (emergency stop) is set or lifted through the halt file or an annotation."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class HaltRecorder(Struct):
     """Creates HALTED and RESUMED ledger events for halts that are set with a file or an annotation.
 
     The events record the halt's source, author and reason. They are only an audit trail: unlike the HALTED event that
-    `simian halt` writes, they do not halt the fleet. A ``name`` field in their data tells the two apart.
+    `simian halt` writes, they do not halt the fleet. They can be recognised by the ``name`` field in their data.
 
     Each event's key includes the source and the time, so a halt is recorded once even if several processes see it.
     """

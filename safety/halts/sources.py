@@ -1,4 +1,4 @@
-"""The ``HaltSource`` protocol and two of its implementations. A halt source is a place where a halt can be set.
+"""The ``HaltSource`` protocol for reading halts (emergency stops), and two of its implementations.
 
 ``LedgerSource`` reads halts from the ledger. ``BrokenSource`` is a placeholder for a source that cannot be used.
 """
@@ -84,7 +84,7 @@ class HaltSource(Protocol):
         """Lift the halt.
 
         Raises:
-            SimianError: the halt must be lifted by its owner, or the attempt failed.
+            SimianError: the attempt failed, or the halt is on a namespace and only its owners may lift it.
         """
         ...
 
@@ -94,7 +94,7 @@ class HaltSource(Protocol):
 
 
 class BrokenSource(Value):
-    """A placeholder for a source that failed with ``error``. The fleet counts as halted until the error is fixed."""
+    """A placeholder for an unusable halt source. The fleet is treated as halted until ``error`` is fixed."""
 
     name: str
     where: str

@@ -1,4 +1,4 @@
-"""The cached state of one halt source: its latest halts, any read error, and the read in progress."""
+"""Cache the halts read from one source, such as a file, along with any read error and any read in progress."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class SourceReading(Struct):
     done: threading.Event = field(default_factory=threading.Event)
 
     def carry_out(self) -> None:
-        """Read the halt source, storing any error instead of raising it."""
+        """Check the source for halts. Store the result in ``found``, or the error message in ``error``."""
         try:
             self.found = self.source.read(self.scopes)
         except SimianError as error:
@@ -47,7 +47,7 @@ class SourceReading(Struct):
 
     @property
     def trouble(self) -> str:
-        """The reason why the read has no result, or an empty string if it succeeded."""
+        """The error or timeout message if the source could not be read, or else an empty string."""
         return self.error if self.done.is_set() else f"no response within {TIMEOUT:g} s"
 
 

@@ -31,8 +31,8 @@ _decoder = msgspec.json.Decoder(list[_Alert])
 class AlertmanagerProbe(Value):
     """Fails while an alert that matches all ``matchers`` is firing.
 
-    Silenced and inhibited alerts are ignored by default. ``always_firing`` matches a heartbeat alert: if the heartbeat
-    is not firing, alerts may not be arriving at all, so the state is unknown.
+    Silenced and inhibited alerts are ignored by default. ``always_firing`` selects a heartbeat alert. If that alert is
+    not firing, Alertmanager may not be receiving any alerts, so the probe is inconclusive.
     """
 
     server: ProbeServer

@@ -1,4 +1,4 @@
-"""The ``node_pressure`` probe, for the target's node, and the ``workload`` probe, for a workload's ready pods."""
+"""Two probes: ``node_pressure`` checks the target's node, and ``workload`` checks that enough pods are ready."""
 
 from __future__ import annotations
 

@@ -119,7 +119,7 @@ class ConfiguredProbe(Value):
 
 
 class Prober(Protocol):
-    """Runs the health checks that probes request. Requests with the same ``key`` share one check and its result."""
+    """Runs health checks on behalf of probes. Requests with the same ``key`` share one check and its result."""
 
     def now(self, requests: Sequence[ProbeRequest]) -> Sequence[ProbeResult]:
         """Run the requested checks and return their results. A result from the last few seconds may be reused.

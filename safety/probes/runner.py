@@ -77,7 +77,7 @@ class ProbeRunner(Struct):
         return self._answers([self._kept(request) for request in requests], requests)
 
     def run_again(self, requests: Sequence[ProbeRequest]) -> list[ProbeResult]:
-        """Run each check again and return the results in order, waiting at most as long as the longest timeout."""
+        """Run each check again and return the results in order. The longest check timeout limits the total wait."""
         now = self.clock.monotonic()
         return self._answers([self._begin(request, now) for request in requests], requests)
 
@@ -88,7 +88,7 @@ class ProbeRunner(Struct):
             self._waiting.clear()
 
     def _fresh(self, request: ProbeRequest) -> ProbeResult | PendingProbe:
-        """Return the cached result if it is at most ``FRESH`` seconds old, or else a check to wait for."""
+        """Return the cached result, or a probe in progress if there is no result from the last ``FRESH`` seconds."""
         now = self.clock.monotonic()
         with self._lock:
             cached = self._results.get(request.key)
@@ -97,10 +97,10 @@ class ProbeRunner(Struct):
         return self._begin(request, now)
 
     def _kept(self, request: ProbeRequest) -> ProbeResult | PendingProbe:
-        """Return the cached result, and start a background check if the result is due for a refresh.
+        """Return the probe's cached result, refreshing it in the background when necessary.
 
-        If there is no result from the last ``KEPT`` seconds, or the background check has timed out, return that check
-        instead of a result.
+        Return the ``PendingProbe`` instead if the refresh has timed out, or if the cached result is missing or more
+        than ``KEPT`` seconds old.
         """
         now = self.clock.monotonic()
         with self._lock:
@@ -131,7 +131,7 @@ class ProbeRunner(Struct):
         return ProbeResult(fine=False, words=f"{request.where}: {why}", doubt=True)
 
     def _begin(self, request: ProbeRequest, now: float) -> PendingProbe:
-        """Return the pending check for the request's key, starting one if there is none."""
+        """Start the probe request and return its ``PendingProbe``. Requests with the same key share a pending probe."""
         with self._lock:
             pending_probe = self._pending_probes.get(request.key)
             if pending_probe is not None:

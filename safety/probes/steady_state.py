@@ -1,4 +1,4 @@
-"""Sample the steady-state probes, which define a service's normal behaviour, so that their values can be recorded."""
+"""Collect measurements from the steady-state probes, which check that a service is behaving normally."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class SteadyState(Value):
     def split(self) -> tuple[SteadyState, list[RequestSource]]:
         """Split off the HTTP probes, so that their requests can be sent at their own rate.
 
-        Return a steady state with the remaining probes, and one ``RequestSource`` for each HTTP probe.
+        Return a copy of this object without the HTTP probes, and one ``RequestSource`` for each HTTP probe.
         """
         sources = list[RequestSource]()
         for name, (probe, check) in self._checks(()).items():

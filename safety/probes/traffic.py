@@ -76,7 +76,7 @@ def find_traffic(
 ) -> Iterator[RequestSource | Reason]:
     """Yield a ``RequestSource`` for each affected workload, or the reason why requests cannot be sent to it.
 
-    ``affected`` starts with the fault's direct target, so that target's workload is yielded first.
+    The first item of ``affected`` must be the fault's target, whose workload is yielded first.
     """
     harmed = [*affected[:1], *filter(is_harmed, affected[1:])]
     workloads = {target.group: target for target in harmed if target.platform == "kubernetes" and workload_of(target)}

@@ -1,8 +1,8 @@
 """Blackout windows: periods during which no fault may start.
 
-A window combines weekdays, a daily time range, dates, holidays and calendars. Some of these can be temporarily unknown,
-for example when a calendar server is down. ``covers`` still returns a result if the known parts determine it, and
-raises ``CalendarError`` otherwise.
+A window combines weekdays, a daily time range, dates, holidays and calendars. If some of this data is unavailable, for
+example because a calendar server is down, ``covers`` uses the rest. It raises ``CalendarError`` only if the result
+depends on the missing data.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class BlackoutTimes(Protocol):
 
 
 class BlackoutWindow(Value):
-    """A blackout window, which covers a moment if all of its configured conditions match.
+    """A blackout window: a period without faults that is in effect whenever all of its conditions are met.
 
     A daily window that spans midnight belongs to the day on which it starts.
 
@@ -214,7 +214,7 @@ def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: Zone
 def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
     """Return whether all conditions are true.
 
-    A CalendarError from one condition propagates unless another condition is false, which decides the result anyway.
+    If a condition raises CalendarError, return False if any other condition is false, and re-raise the error otherwise.
     """
     return not _any_is(conditions, value=False)
 

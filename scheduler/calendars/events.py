@@ -21,7 +21,7 @@ from simian_army.core.values import Value
 
 MAX_EVENTS = 5000
 MAX_REPETITIONS = 1_000_000
-"""The maximum number of times that a calendar's events may recur in total, counted to the end of the current year.
+"""The limit on the total number of recurrences in a calendar, up to the end of the current year.
 
 A calendar with more recurrences is rejected, because expanding them would take several seconds.
 """
@@ -80,7 +80,7 @@ class CalendarEvents(Value):
         return [event for event in self._month(moment.year, moment.month, zone) if event.start <= moment < event.end]
 
     def covered_until(self, moment: datetime, zone: ZoneInfo) -> datetime:
-        """Return when the event at ``moment`` ends, including any overlapping or back-to-back events.
+        """Return the end time of the event in progress at ``moment``. Overlapping or adjacent events count as one.
 
         Return ``moment`` if no event is in progress.
 
@@ -265,7 +265,7 @@ def _check_zone(name: str, value: Any) -> None:
 
 
 def _count_repetitions(event: Any, now: datetime) -> int:
-    """Estimate an upper bound on how often the event recurs, counting to the end of the current year."""
+    """Estimate the maximum number of times that the event can recur by the end of the current year."""
     return sum(_count_steps(rule, event["DTSTART"].dt, now) for rule in _as_list(event.get("RRULE")))
 
 

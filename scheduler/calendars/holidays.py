@@ -1,4 +1,4 @@
-"""Public holidays and dates that recur every year, represented as sets of calendar days."""
+"""Sets of calendar days: annually recurring dates, and public holidays."""
 
 from __future__ import annotations
 
@@ -214,7 +214,7 @@ OTHER_COUNTRY_NAMES = {
 }
 """Suggested corrections for common country names that are not valid ISO codes.
 
-It covers informal names (``holland``), parts of the UK (``wales``) and Olympic codes (``ger``).
+The keys include informal names (``holland``), parts of the UK (``wales``) and Olympic codes (``ger``).
 """
 CODE_LENGTH = 3  # input this short resembles too many countries for a useful suggestion
 CLOSE = 0.8  # minimum similarity (0 to 1) for suggesting a country for a misspelled name

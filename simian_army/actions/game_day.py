@@ -32,7 +32,7 @@ from simian_army.scheduler.monkeys import Monkeys
 
 
 def lead_day(context: Context, plan: GameDayPlan, options: DayOptions, stop: threading.Event) -> Result:
-    """Run a game day, monitored by the probes that its file defines. See ``DayLeader.lead`` for details and errors.
+    """Run a game day and its steady-state probes. See ``DayLeader.lead`` for details and errors.
 
     The running agent carries out the steps. If there is none, this process acts as the fleet's leader until the game
     day ends.
@@ -47,7 +47,7 @@ def lead_day(context: Context, plan: GameDayPlan, options: DayOptions, stop: thr
 def _open_dependencies(
     context: Context, plan: GameDayPlan, log: GameDayLog, stop: threading.Event, first: int | None
 ) -> Iterator[RunnerDependencies]:
-    """Yield the dependencies for running a game day file.
+    """Yield the factories for a game day's step executor and steady-state monitors.
 
     ``first`` is the number of the first step to run, or None when a game day is resumed.
     """
@@ -79,7 +79,7 @@ def check_targets(monkeys: Monkeys, plan: GameDayPlan, first: int = 1) -> None:
     """Check that the targets named in the steps exist, from step number ``first`` onwards.
 
     Raises:
-        ConfigError: a name matches no target, or several. The error includes the line and similar names.
+        ConfigError: a name matches no target, or several. The error gives the line number and suggests similar names.
         PlatformError: a platform could not be read.
     """
     found: dict[tuple[str, tuple[Selector, ...]], Sequence[Target]] = {}

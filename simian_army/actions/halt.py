@@ -115,7 +115,7 @@ def _fleet_halts(answer: SourceAnswer) -> list[Halt]:
 
 
 def _lift(answers: Sequence[SourceAnswer], reason: str, now: datetime) -> tuple[list[str], list[str]]:
-    """Lift every fleet-wide halt. Return the names of the sources that were cleared, and a message for each failure."""
+    """Lift every fleet-wide halt. Return where each lifted halt was stored, and an error message for each failure."""
     lifted: list[str] = []
     failed: list[str] = []
     for answer in answers:

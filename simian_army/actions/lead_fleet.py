@@ -34,8 +34,8 @@ class Leadership(Struct):
 def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator[Leadership]:
     """Make this process the fleet's leader for the duration of the ``with`` block.
 
-    It acquires the lease, recovers any faults left by a crash, and serves `simian revert` requests. On exit, it reverts
-    all faults. A dry run skips all of this, so it can run alongside an agent.
+    On entry, the process acquires the lease, recovers any faults left by a crash, and starts serving `simian revert`
+    requests. On exit, it reverts all faults. A dry run skips all of this, so it can run alongside an agent.
 
     Raises:
         LeaseTaken: an agent has just taken the lease.

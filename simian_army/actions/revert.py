@@ -83,7 +83,8 @@ def nothing_held(run: str) -> NothingHeld:
 def _revert_here(context: Context, run: str, why: str) -> Reverted:
     """Revert the run's faults in this process, without an agent.
 
-    Faults missing from the ledger are reverted too, if a watchdog record or a target's annotation or tag reveals them.
+    This includes faults that are missing from the ledger but appear in the watchdog's records, or in a target's
+    annotations or tags.
     """
     start, open_before = context.ledger.last_seq(), _open_faults(context, run)
     with build_app(context) as app:
@@ -134,7 +135,7 @@ def _ask_agent(context: Context, run: str, reason: str) -> Reverted:
 
 
 def ends_after(context: Context, run: str, start: int) -> list[AuditEvent]:
-    """Return the last event of each fault that ended after the event with sequence number ``start``."""
+    """Return the final event of each fault that has ended since ledger row ``start``."""
     events = context.ledger.query(run=run, after=start)
     return list({(event.run, event.target): event for event in events if event.phase in ENDS and event.target}.values())
 
@@ -145,7 +146,7 @@ def _unreadable_places(context: Context, start: int) -> list[str]:
 
 
 def _open_faults(context: Context, run: str) -> set[tuple[str, str]]:
-    """Return (run ID, target ID) for each active fault in the ledger that can be reverted."""
+    """Read the active, reversible faults from the ledger, and return them as (run ID, target ID) pairs."""
     found = [event for event, _ in context.ledger.open_faults() if run in ("", event.run)]
     return {(event.run, event.target) for event in found if IntentData.of(event).is_held}
 
@@ -192,7 +193,7 @@ def revert_without_ledger(
     targets.
 
     Raises:
-        UsageError: none of the faults that were found belongs to the run.
+        UsageError: no active fault was found for ``run``.
     """
     with open_without_ledger(loaded) as context:
         found = context.ledgerless_revert.find(run)

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 def still_open(fault: Fault, run: str, reason: str) -> str:
     """Return a message saying that a fault is still active in another cluster, account or server.
 
-    ``reason`` says where the fault was injected, and where this process is connected instead.
+    ``reason`` describes the mismatch between the fault's location and the current connection.
     """
     force = simian("revert {} --force --reason TEXT", run)
     return (
@@ -56,8 +56,8 @@ def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
 def held_elsewhere(loaded: LoadedConfig) -> list[str]:
     """Describe each active fault that is out of reach because it is in another cluster, account or server.
 
-    A running agent performs the reverts, so the faults reported are those that the agent could not reach. Without an
-    agent, they are those that this process cannot reach.
+    If an agent is running, it performs the reverts, so report the faults that it could not reach. Otherwise, report
+    the faults that this process cannot reach.
 
     Return an empty list if the ledger or the platforms are unavailable, because `simian halt` must work without them.
     """

@@ -29,10 +29,10 @@ if TYPE_CHECKING:
     from simian_army.agent.agent import Agent
 
 MAX_AGE = 5.0
-"""How long the list of workload revisions is cached, in seconds. The rollout monitor (``immune``) shares this cache."""
+"""How long the list of workload revisions is cached, in seconds. The ``immune`` package uses the same cache."""
 
 CONTROLLER_DELAY = timedelta(minutes=1)
-"""A new revision is attributed to a fault on the workload if it appears this soon after the fault starts or ends."""
+"""A workload revision created within this time after a fault starts or ends is assumed to be caused by the fault."""
 
 LONGEST_ROLLOUT = timedelta(hours=1)
 """The longest time that a rollout is assumed to take.
@@ -66,7 +66,7 @@ class AfterRollouts(Struct):
         return self.agent.context
 
     def run_once(self) -> None:
-        """Find rollouts, and run the monkeys that are due.
+        """Detect new rollouts, and start any post-rollout monkey runs that are due.
 
         Raises:
             LedgerError, PlatformError: the ledger or the workloads could not be read; the next round tries again.
@@ -113,7 +113,7 @@ class AfterRollouts(Struct):
         self._numbers = numbers
 
     def _had_faults(self, within: timedelta) -> set[str]:
-        """Return the IDs of the targets where a fault recently began or ended. ``within`` is how far back to look."""
+        """Return the IDs of targets whose faults started or ended recently. ``within`` is how far back to look."""
         events = self._context.ledger.query(since=self._context.clock.now() - within)
         real = (event for event in events if event.phase in FAULT_PHASES and not event.dry_run)
         return {event.target for event in real if AnyData.of(event).fault != TEST_POD}

@@ -1,4 +1,4 @@
-"""The agent's main loop: become leader, recover active faults, then run monkeys on schedule and handle requests."""
+"""The agent's main loop: become leader, take over abandoned faults, then run scheduled monkeys and handle requests."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class GameDayWork(PeriodicWork, Protocol):
     """The agent's background task that runs the game days defined by GameDay custom resources."""
 
     def stop_days(self) -> None:
-        """Signal all game days to stop, without waiting, because this agent is no longer the leader."""
+        """Signal all game days to stop, and return immediately. Called when this agent loses leadership."""
         ...
 
     def finish(self) -> None:

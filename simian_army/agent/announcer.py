@@ -54,13 +54,13 @@ The allowed delay is also capped at half of the monkey's notice period (``announ
 """
 
 COUNTED = timedelta(hours=1)
-"""How much of the schedule leading up to a run is simulated to predict that run's targets.
+"""To predict a run's targets, the announcer also simulates the runs scheduled up to this long before it.
 
 Earlier runs affect the choice of targets, but simulating all of them would be slow for monkeys that run frequently.
 """
 
 BEGUN = frozenset({Phase.SKIPPED, Phase.FIRED})
-"""The event phases that show that a run has already started or been skipped, and so needs no announcement."""
+"""A run with an event in one of these phases needs no announcement, because it has already started or been skipped."""
 
 NAMED = 3
 """The maximum number of workloads that a message lists."""
@@ -73,7 +73,7 @@ class Announcer(Struct):
     - ``zone``: the fleet's time zone.
     - ``_decided``: the runs that no longer need an announcement, by monkey and time.
     - ``_problems``: why a run could not be announced yet.
-    - ``_told``: the events for notifications that have been sent but not yet recorded in the ledger.
+    - ``_told``: records of sent notifications, waiting to be written to the ledger.
     """
 
     agent: Agent
@@ -174,7 +174,7 @@ class Announcer(Struct):
         return list(problems)
 
     def _event(self, run: Run, owners: Sequence[str], owned: FaultsByOwner) -> AuditEvent:
-        """Return the ANNOUNCED event that informs ``owners`` of the faults that ``run`` will inject, and when."""
+        """Return the ANNOUNCED event, which notifies ``owners`` of a run's start time and planned faults."""
         local = run.at.astimezone(self.zone)
         first, *others = [workload_of(fault.target) for fault in owned.faults.values()]
         announcement = Announcement(
@@ -227,7 +227,7 @@ class AudienceGuard(Value):
 
 
 class FaultsByOwner(NamedTuple):
-    """The contents of one announcement: the upcoming faults that concern the same owners, and the affected targets.
+    """The contents of one announcement: the upcoming faults and affected targets for one set of owners.
 
     - ``faults``: one fault for each combination of fault kind and group (workload).
     - ``harmed``: one affected target per group, keyed by the group's name, or by the target's ID if it has no group.

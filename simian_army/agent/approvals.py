@@ -67,7 +67,7 @@ class ApprovalWatcher(Struct):
             return
 
     def waiting(self, run: str = "") -> list[PendingApproval]:
-        """Return the faults that were pending at the last check, for one run or for all."""
+        """Return the faults that were awaiting approval at the last check, optionally filtered by ``run``."""
         return [pending for pending in self._pending.values() if run in ("", pending.run.id)]
 
     def _read_ledger(self) -> None:

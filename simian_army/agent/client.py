@@ -64,8 +64,8 @@ class AgentWatch(Struct):
 class AgentClient(Value):
     """Sends requests from a CLI command to the running agent through the ledger, and reads the responses.
 
-    ``settings`` holds digests of the command's settings. The agent starts a run only if they match its own (see
-    ``compared_settings.py``). They are not needed to request a revert, because reverting is always safe.
+    ``settings`` holds hashes of the command's settings. The agent starts a run only if it has the same settings (see
+    ``compared_settings.py``). Revert requests do not need the hashes, because reverting is always safe.
     """
 
     ledger: Ledger

@@ -1,7 +1,7 @@
-"""Before a run is accepted, check that the command and the agent agree on the settings that affect faults.
+"""Check that a CLI command and the agent use the same fault settings before the agent accepts a run.
 
-Both sides compute a digest of each such setting (`config/compared_settings.py`). The agent publishes its digests in the
-CONFIGURED event, and a command's request includes the command's own digests.
+Both sides compute a digest of each setting (`config/compared_settings.py`). The agent publishes its digests in the
+CONFIGURED event, and the command sends its own with each request.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ RECENT = timedelta(seconds=30)
 
 
 class FleetAccess(Value):
-    """The dependencies for looking up the fleet's leader, and for recording this process's settings in the ledger.
+    """The objects that a process needs to find the fleet's leader and to record its own settings in the ledger.
 
     ``settings`` come from the process's own configuration. ``spool`` buffers events while the ledger is unreachable.
     """
@@ -62,7 +62,7 @@ def publish_refusal(fleet: FleetAccess, error: SimianError) -> None:
 
 
 def _publish(fleet: FleetAccess, data: ConfigData) -> None:
-    """Write the CONFIGURED event, or spool it until the ledger is available.
+    """Record the settings in use as a CONFIGURED event. If the ledger is down, the event is queued for later.
 
     A CLI command cannot request a run until it has compared its own settings with those in this event.
     """

@@ -30,7 +30,7 @@ class Progress(Value):
 
 
 def progress_of(kind: str, workload: Json) -> Progress:
-    """Return the progress of a Deployment, StatefulSet or DaemonSet."""
+    """Return the rollout progress of a Deployment, StatefulSet or DaemonSet."""
     counts = _DAEMONSET_COUNTS if kind == "DaemonSet" else _COUNTS
     total, updated, ready = (at(workload, f"status.{field}") or 0 for field in counts)
     wanted = at(workload, WANTED[kind]) or 0

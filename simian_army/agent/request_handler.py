@@ -1,4 +1,4 @@
-"""Read the requests that commands send to the leader, and handle requests to revert or force-close faults.
+"""Read the requests that CLI commands send to the leader, and revert or force-close faults when asked.
 
 A request is a ledger event written by a command, and the response is an event that refers to the request's row. The
 leader is either an agent or a standalone command such as `simian once`. Only an agent accepts requests for runs.
@@ -35,7 +35,7 @@ STOP_TIMEOUT = 5.0
 
 
 class RequestHandler(Value):
-    """Handles one request at a time and writes the response. If a request fails, the response gives the reason."""
+    """Handles requests, such as reverts, one at a time, and writes each result or error to the ledger."""
 
     recovery: Recovery
     force_closer: ForceClose
@@ -80,7 +80,7 @@ class RequestHandler(Value):
                 self.refuse(request, error)
 
     def refuse(self, request: AuditEvent, error: SimianError) -> None:
-        """Reject a request, with the reason and the exit code for the command that sent it.
+        """Reject a request, and pass the error message and exit code back to the CLI command that sent it.
 
         Raises:
             LedgerError: the response could not be written.
@@ -91,7 +91,7 @@ class RequestHandler(Value):
 
 
 def _run_id(request: AuditEvent) -> str:
-    """Return the id of the run that a request refers to; empty for all runs."""
+    """Return the run ID in a request, or an empty string if the request applies to all runs."""
     return RequestData.of(request).run
 
 
@@ -114,8 +114,8 @@ class RequestReader(Struct):
         """Respond to requests that the previous leader left unanswered. Call this once, after crash recovery.
 
         A request is rejected if it was sent before this process became the leader (``leader_since``), or if its sender
-        has stopped waiting. Revert requests are the exception: even an old one is carried out if a fault that predates
-        it is still active.
+        has stopped waiting. Revert requests are the exception: however old, a revert request is carried out if a fault
+        that began before the request is still active.
 
         Raises:
             LedgerError: the ledger cannot be read.

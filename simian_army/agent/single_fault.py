@@ -1,4 +1,4 @@
-"""Restrict a monkey with several faults to one of them, for `simian once MONKEY --fault FAULT`."""
+"""Make a monkey inject only one of its configured faults, for `simian once MONKEY --fault FAULT`."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class SingleFaultMonkey(Value):
 
     @property
     def needs(self) -> Needs:
-        """The wrapped monkey's ``Needs``, with its list of faults reduced to the one chosen kind."""
+        """The wrapped monkey's requirements, with ``kind`` as the only fault that it injects."""
         return replace(self.monkey.needs, faults=(self.kind,))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:
@@ -55,7 +55,7 @@ class SingleFaultMonkey(Value):
         return self.monkey.want(candidates, rng)
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
-        """Return the wrapped monkey's fault frequency for a workload. ``members`` are its pods or instances.
+        """Return how often the wrapped monkey should target the workload whose pods or instances are ``members``.
 
         The result is a rate, a message that explains why the workload is skipped, or None if no rate is configured.
         """

@@ -1,4 +1,4 @@
-"""Build the AWS clients: the platform, and the probes and metrics that read CloudWatch."""
+"""Connect to AWS, and build the probes and metric sources that read from CloudWatch."""
 
 from __future__ import annotations
 

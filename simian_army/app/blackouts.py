@@ -37,7 +37,7 @@ def blackout_guard(loaded: LoadedConfig, clock: Clock) -> BlackoutGuard:
 
 
 def fixed_windows(loaded: LoadedConfig, clock: Clock) -> tuple[BlackoutWindow, ...]:
-    """Return the fleet's blackouts that do not depend on a calendar, and so need no file or download."""
+    """Return the fleet's blackout windows, except those that require reading or downloading a calendar."""
     sections = [each for each in loaded.settings.safety.blackouts if not (each.ical or each.calendar)]
     return _WindowBuilder(loaded.file.parent, loaded.file, clock).windows(sections)
 

@@ -56,7 +56,7 @@ class Context(Value):
 
     @property
     def key(self) -> bytes:
-        """The secret key that signs the fleet's ledger, watchdog records, and fault annotations and tags."""
+        """The secret key that signs the fleet's ledger, its watchdog records, and the marks on its faults' targets."""
         return fleet_key(self.loaded)
 
     @property

@@ -60,8 +60,8 @@ _new_scene = constructor(Scene)
 def read_coverage(fleet: Fleet) -> Coverage:
     """Return the coverage table, which shows the status of each test and fault for each workload.
 
-    On Kubernetes, the table lists all workloads in the configured namespaces. On other platforms, it lists the target
-    groups that the monkeys find. Namespaces, regions and platforms that cannot be read are reported in
+    On Kubernetes, the table lists all workloads in the configured namespaces. On other platforms, it lists the groups
+    in which the monkeys find targets. Namespaces, regions and platforms that cannot be read are reported in
     ``Coverage.gaps``.
 
     Raises:
@@ -184,7 +184,7 @@ class _ConfiguredFault(Value):
     def may_select(self, candidate: _Candidate) -> bool:
         """Return False if the monkey's selector excludes the workload.
 
-        On platforms other than Kubernetes, the selector was already applied when the workloads were listed.
+        Only Kubernetes workloads need this check. On other platforms, excluded workloads are never listed.
         """
         target = self.target_in(candidate)
         return target is None or not _on_kubernetes(self.entry) or self.matches(target)

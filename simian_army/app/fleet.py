@@ -161,7 +161,7 @@ def _find_traffic(
 def _findings_publisher(
     context: Context, platforms: Mapping[str, Platform], entries: Mapping[str, ConfiguredMonkey]
 ) -> FindingsPublisher:
-    """Return the publisher that reports read-only monkeys' findings to the affected owners."""
+    """Return the publisher that notifies owners of the problems found by read-only monkeys."""
     publisher = FindingsPublisher(context.ledger, context.event_factory)
     if not context.loaded.settings.observe.policy_reports:
         return publisher

@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 
 
 class GuardInputs(Value):
-    """The inputs for creating guards: the settings, and the loaded faults, platforms and monkeys by name.
+    """The inputs for creating guards. The fault kinds, platforms and monkeys are keyed by name.
 
     ``blackouts`` and ``probes`` are guards that have already been built, because other components also need them.
     """

@@ -34,7 +34,7 @@ CLUSTER_TIMEOUT = 3.0
 def halt_reader(context: Context, platforms: Mapping[str, Platform]) -> HaltReader:
     """Return a reader that checks the ledger, the halt file and the cluster for a halt (an emergency stop).
 
-    The reader reuses the existing connections, and records the halts that it finds in the ledger.
+    The reader reuses the existing connections. Newly detected halts are recorded in the ledger.
     """
     loaded, ledger, event_factory = context.loaded, context.ledger, context.event_factory
     sources: list[HaltSource] = [
@@ -80,7 +80,7 @@ def _halt_port(loaded: LoadedConfig, platforms: Mapping[str, Platform]) -> HaltA
 
 
 def _connect_cluster_sources(loaded: LoadedConfig, clock: Clock, closing: ExitStack) -> list[HaltSource]:
-    """Connect to the cluster and return its halt sources.
+    """Connect to the cluster, and return the places in it where a halt (an emergency stop) can be set.
 
     The list is empty for an embedded (simulated) cluster, because that cluster runs inside another process.
     """

@@ -1,4 +1,7 @@
-"""Build the immune system, which watches workloads after faults and rollouts, for the agent and `simian check`."""
+"""Build the immune system, which monitors the health of workloads after faults and rollouts.
+
+Both the agent and `simian check` use this module.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,8 @@ def revision_reader(app: App) -> RevisionReader | None:
 def immune_system(app: App, workloads: RevisionReader | None) -> Callable[[], ImmuneSystem] | None:
     """Return a factory for the immune system, which monitors workloads after faults and rollouts.
 
-    The agent calls the factory each time it becomes the leader. Return None if both kinds of monitoring are disabled.
+    The agent calls the factory each time it becomes the leader. Return None if ``after_fault`` and ``after_rollout``
+    are both disabled.
     """
     section = app.context.loaded.settings.immune
     after_fault = section.after_fault.total_seconds() if section.after_fault and not app.engine.context.dry_run else 0.0

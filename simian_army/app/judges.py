@@ -32,8 +32,8 @@ def probes_and_judges(
 ) -> tuple[ProbesGuard, Mapping[str, Measure], Mapping[str, ComparisonSettings]]:
     """Build the components that measure the targets' health.
 
-    Return the `probes` guard, each monkey's steady-state monitor, and each monkey's metric comparison (``judge``)
-    settings. Both mappings are keyed by monkey name.
+    Return the `probes` guard and two mappings, both keyed by monkey name: the steady-state monitors, and the ``judge``
+    settings for comparing metrics.
     """
     runner, factory = ProbeRunner(context.clock), ProbeFactory(SecretReader(context.loaded), context.clock, connected)
     closing.callback(runner.close)

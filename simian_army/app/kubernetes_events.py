@@ -61,7 +61,7 @@ def kubernetes_events(
 
 
 def _start_writer(fleet: str, platform: Kubernetes, clock: Clock, read_run: ReadRun) -> EventWriter:
-    """Start the writer of Kubernetes Events. This is deferred until the first fault, as most commands inject none."""
+    """Start an ``EventWriter``. It is not started until the first fault, because most commands inject no faults."""
     writer = EventWriter(fleet, read_run, platform.write_event, clock)
     writer.start()
     return writer

@@ -211,7 +211,7 @@ class ObservedTrigger:
     _running: bool = False
 
     def __call__(self, agent: Agent) -> Trigger:
-        """Create the wrapped scheduler (trigger), and return this wrapper for the agent to start and stop."""
+        """Create the real trigger, which schedules runs. Return this wrapper, which the agent starts and stops."""
         self._trigger = self.make(agent)
         return self
 

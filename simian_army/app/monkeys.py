@@ -47,7 +47,7 @@ def load_monkeys(loaded: LoadedConfig, seed: str, kinds: FaultKinds, platforms: 
     A monkey that fails to load is disabled. The process keeps running, because it may still have faults to revert.
 
     Raises:
-        ConfigError: a monkey selects by a property that its targets do not have.
+        ConfigError: a monkey's selector does not suit its targets, for example if it selects nodes by namespace.
     """
     settings = loaded.settings
     entries: dict[str, ConfiguredMonkey] = {}
@@ -100,9 +100,9 @@ def _load_monkey(
 def selectors_of(
     section: schema.MonkeyEntry, fleet: Sequence[schema.MonkeyEntry]
 ) -> tuple[tuple[Selector, ...], tuple[str, ...]]:
-    """Return the selectors that find a monkey's targets, and the target kinds that are optional.
+    """Return the selectors that find a monkey's targets, and the target kinds that a run may skip.
 
-    If one of those optional kinds cannot be listed, a run continues with the other kinds.
+    If one of those kinds cannot be listed, the run continues without it.
 
     Raises:
         PluginError: the monkey or one of its faults is not installed.
@@ -184,8 +184,8 @@ def next_runs(context: Context) -> Mapping[str, datetime]:
 
     Runs that fall in a fixed blackout window are skipped. Blackouts from external calendars are not taken into account.
 
-    The times are derived from the configuration and the fleet key, so an agent with the same monkeys and blackouts
-    computes the same times.
+    The times are derived from the configuration and the fleet's secret key, so an agent with the same monkeys and
+    blackouts computes the same times.
     """
     settings, now = context.loaded.settings, context.clock.now()
     zone, seed, week = ZoneInfo(settings.timezone), fleet_seed(context.loaded), working_week(settings)

@@ -39,7 +39,7 @@ The value is a JSON object that maps platform names to URLs.
 
 
 class ConnectedPlatforms(Value):
-    """The connected platforms, and the embedded (simulated) servers that this process runs, both by platform name."""
+    """The connected platforms and any simulated servers running in this process. Both are keyed by platform name."""
 
     platforms: dict[str, Platform] = field(default_factory=dict)
     servers: dict[str, Any] = field(default_factory=dict)

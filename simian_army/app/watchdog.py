@@ -1,6 +1,6 @@
-"""Build the agent's side of the watchdog: the store that records active faults, and the process launcher.
+"""Build the components with which the agent starts the watchdog and records active faults for it.
 
-`watchdog_process.py` builds the other side, which uses these records to revert faults if the agent dies.
+`watchdog_process.py` builds the watchdog itself, which uses these records to revert faults if the agent dies.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
 
 FOLDER = "simian.records"
-"""The directory, next to the configuration, that stores the watchdog's records when running outside a cluster."""
+"""The directory for the watchdog's records if the agent runs outside a cluster, relative to the config file."""
 
 
 def watchdog_client(
@@ -79,9 +79,10 @@ def record_store(loaded: LoadedConfig, platforms: Mapping[str, Platform]) -> Sec
 def read_records(
     loaded: LoadedConfig, ledger: Ledger, clock: Clock, platforms: Mapping[str, Platform] | None = None
 ) -> WatchdogState:
-    """Read the watchdog's records: the faults that it is watching, and those it reverted while no agent was running.
+    """Read which faults the watchdog is monitoring, and which ones it reverted while no agent was running.
 
-    If the records are stored in a cluster and ``platforms`` is not given, this function connects to the cluster.
+    If the watchdog's records are stored in a cluster and ``platforms`` is not given, this function connects to the
+    cluster.
     """
     try:
         with ExitStack() as closing:

@@ -54,7 +54,7 @@ class LedgerlessContext(Value):
     tell: TellRevert
 
     def report_revert(self, reverted: RevertedFault, reason: str) -> str:
-        """Buffer a revert's event until the ledger is available. Return an error message, or "" on success."""
+        """Record a revert in the spool file during a ledger outage. Return an error message, or "" on success."""
         fault, why = reverted.orphan.fault, Reason(Code.REQUESTED, reason)
         self.tell(reverted.orphan.run, fault, reverted.orphan.mark.deadline, why)
         if self.spool is None:

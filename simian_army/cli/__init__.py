@@ -17,7 +17,7 @@ from simian_army.core.errors import SimianError  # noqa: E402
 
 
 def main() -> None:
-    """Run ``simian``. On an error, print it and exit with its exit code; on Ctrl-C, exit with 130."""
+    """Run ``simian``. If it fails, print the error and exit with the matching code. Ctrl-C exits with code 130."""
     # Python decodes arguments that are not valid UTF-8 to these surrogate code points
     if any("\ud800" <= letter <= "\udfff" for word in sys.argv for letter in word):
         print("simian: the arguments are not valid UTF-8", file=sys.stderr)

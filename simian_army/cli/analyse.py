@@ -1,4 +1,4 @@
-"""``simian analyse``: record why a run failed, so that its workload can be tested and released again."""
+"""``simian analyse``: record why a run failed, which unblocks faults and releases for the affected workload."""
 
 from __future__ import annotations
 

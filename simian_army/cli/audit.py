@@ -217,9 +217,8 @@ def _find_events(
 def _find_targets(ledger: SqlLedger, name: str, run: str, since: datetime | None) -> set[tuple[str, str]]:
     """Resolve the ``--target`` name to the (target ID, run ID) pairs whose events should be shown.
 
-    An empty run ID selects the target's events from all runs. It is used for direct matches, such as the named
-    workload's pods. For an indirect match, such as a node whose fault affected the workload, only that fault's run is
-    selected.
+    For a direct match, such as a pod of the named workload, the run ID is empty, which selects all runs. For an
+    indirect match, such as a node whose fault affected the workload, only the run that injected the fault is selected.
 
     The name is looked up in the ledger, so deleted targets are found too. ``run`` and ``since`` narrow the search.
     """
@@ -371,7 +370,7 @@ def _analysis_text(event: AuditEvent) -> str:
 def _result_text(event: AuditEvent) -> str:
     """Describe a fault's outcome, for example "outcome: recovered after 12 s".
 
-    If the test did not pass, or the recovery time is unknown, the event's details are shown instead.
+    If the outcome is not ``passed``, or the recovery time is unknown, show the event's details instead.
     """
     data = OutcomeData.of(event)
     word = outcome_word(event)
@@ -384,7 +383,7 @@ def _result_text(event: AuditEvent) -> str:
 def _run_text(event: AuditEvent) -> str:
     """Summarise a run that injected fewer faults than planned.
 
-    For each guard that denied faults, the summary gives one example and, if available, a way to allow that fault.
+    The summary shows one example of each guard's denials, with a suggested fix if there is one.
     """
     data = SummaryData.of(event)
     injected = "would be injected" if event.dry_run else "injected"

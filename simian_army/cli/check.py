@@ -153,7 +153,7 @@ def _check_address(context: Context) -> Iterator[Evidence]:
 
 
 def _check_halts(loaded: LoadedConfig, context: Context) -> Iterator[Evidence]:
-    """Check that fleet-wide halts can be read from each source, such as the ledger, and report any that are set."""
+    """Report any fleet-wide halts, and check that each place that stores them, such as the ledger, is readable."""
     with open_halts(loaded, context) as halts:
         answers = [answer for answer in halts.survey() if not answer.source.platform]
     for answer in answers:
@@ -162,7 +162,7 @@ def _check_halts(loaded: LoadedConfig, context: Context) -> Iterator[Evidence]:
 
 
 def _check_earlier_ledgers(context: Context) -> Iterator[Evidence]:
-    """Report each previously used ledger that has events missing from the current ledger."""
+    """Report each previously used ledger whose events have not all been copied to the current ledger."""
     for forgotten in find_forgotten(context):
         detail = str(context.loaded.mistake("ledger", str(forgotten), forgotten.advice))
         yield Evidence(holds=not forgotten.in_force, detail=detail, facts={} if forgotten.in_force else {ASKED: True})

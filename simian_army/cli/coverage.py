@@ -113,7 +113,7 @@ def _cover_fleets(
 
 
 def read_fleet(config: Path) -> Coverage:
-    """Return the coverage of the fleet with this configuration file.
+    """Load a fleet from its configuration file, and return its test coverage.
 
     Raises:
         LedgerError: the ledger is unreachable. Continuing without it would show every test as never run.

@@ -123,7 +123,7 @@ def _evict(app: App) -> None:
 
 
 def _respect_budget(app: App) -> None:
-    """Try to evict a pod whose PodDisruptionBudget needs every pod."""
+    """Try to evict a pod whose PodDisruptionBudget allows no disruptions."""
     _fire(app, "checkout")
 
 

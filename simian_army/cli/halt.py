@@ -74,7 +74,7 @@ def _halt(file: Path, reason: str, *, as_json: bool) -> FleetResult:
 
 
 def _set_halts(loaded: LoadedConfig, reason: str, *, look_for_agent: bool) -> tuple[Halted, ClusterHalt | None]:
-    """Set the halt in the ledger and the cluster in parallel, so that a timeout in one does not delay the other."""
+    """Write the halt to the ledger and to the cluster in parallel, so that neither write can delay the other."""
     if not loaded.settings.halt.namespace:
         return halt_fleet(loaded, reason, look_for_agent=look_for_agent), None
     cluster = in_background(partial(halt_cluster_agent, loaded, reason))

@@ -270,7 +270,7 @@ def _seconds(option: str, text: str) -> float:
 
 
 def _named(queries: Sequence[str], releases: Releases) -> dict[str, str]:
-    """Parse the ``--query`` options into queries by name. An unnamed query uses its own text as its name."""
+    """Parse the ``--query`` options into a ``{name: query}`` dictionary. The name defaults to the query text."""
     found: dict[str, str] = {}
     for text in queries:
         named = _NAMED.fullmatch(text)
@@ -322,7 +322,8 @@ def _parse_missing(text: str) -> float:
 def _with_missing(measured: Measured, texts: Sequence[str]) -> Measured:
     """Return the metrics with missing samples replaced by the values of ``--missing``.
 
-    With several metrics, each value must name its metric, because 0 is right for an error count but wrong for latency.
+    With several metrics, the form ``NAME=VALUE`` is required, because no single value suits them all: 0 is right for an
+    error count but wrong for latency.
     """
     named = [text if "=" in text else f"={text}" for text in texts]
     if len({*measured.queries.values()} or measured.affected) > 1 and any(text.startswith("=") for text in named):

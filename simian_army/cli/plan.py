@@ -40,7 +40,7 @@ from simian_army.engine.outcome import Candidates
 SHOWN = 10
 """The text output lists at most this many runs per monkey, and this many target groups."""
 GROUPS = 100
-"""The maximum number of extra workloads to check against the guards, beyond those that the planned runs select.
+"""The maximum number of workloads to check against the guards even though no planned run selects them.
 
 Knowing which of them would be denied improves the estimate of how often each workload is targeted.
 """

@@ -329,7 +329,7 @@ def _print_watchdog_errors(faults: Sequence[KnownFault]) -> None:
 
 
 def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]]:
-    """Yield each fault whose revert keeps failing, as its initial (INTENDED) ledger event and the revert's error."""
+    """Yield ``(event, error)`` for each fault whose revert keeps failing. ``event`` is the fault's first event."""
     for intent, phase in context.ledger.open_faults():
         if phase is Phase.STUCK:
             events = context.ledger.query(run=intent.run, phase=Phase.STUCK)
@@ -338,7 +338,7 @@ def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]
 
 
 def _print_stuck(intent: AuditEvent, failure: RevertFailure, indent: int) -> None:
-    """Print a fault that could not be reverted, with commands to undo its change manually or to keep the change."""
+    """Print a fault whose revert failed, with commands to undo the fault manually or close it without reverting."""
     data, margin = IntentData.of(intent), " " * indent
     output.say(f"{'left':<{indent}}{data.fault} on {target_name(intent)}: {failure.reason}", "red", hang=indent + 2)
     if data.platform == "kubernetes":

@@ -1,4 +1,4 @@
-"""``simian test``: find a workload's weaknesses on a test pod, and try out fixes for them."""
+"""``simian test``: use a test pod to find a workload's weaknesses and to try out fixes."""
 
 # ruff: noqa: PT028 - the function is a command, not a pytest test
 
@@ -123,7 +123,7 @@ def _headers(lines: Sequence[str]) -> dict[str, str]:
 
 
 class ProgressPrinter(Struct):
-    """Prints each test as soon as it has a result.
+    """Prints the result of each resilience test as soon as the test finishes.
 
     ``printed`` is the number of tests printed so far, or None until the heading has been printed.
     """
@@ -168,7 +168,7 @@ class ProgressPrinter(Struct):
 
 
 def print_fix(test: ResilienceTest, weakness: Weakness) -> None:
-    """Print the verified patch for a weakness, or advice on fixing it if there is no patch."""
+    """Print how to fix a weakness: a patch that has been tested, or general advice if there is no such patch."""
     if weakness.exempt:
         output.say(f"{weakness.id} is {weakness.exempt}")
     elif patch := weakness.patch:

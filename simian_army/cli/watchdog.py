@@ -27,7 +27,7 @@ def watchdog(
 ) -> None:
     """Revert each fault at its deadline, or when the agent that injected it dies.
 
-    The agent starts this process automatically. In a cluster, it runs as a separate Deployment.
+    The agent starts the watchdog automatically. In a cluster, the watchdog runs as a separate Deployment.
     """
     log.configure()
     loaded = read_config_leniently(config)

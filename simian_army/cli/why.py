@@ -270,7 +270,7 @@ class _Printer(Value):
         _print_changes(advice(answer, self.commands).changes, 2)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], denying: Sequence[str], approved: str) -> None:
-        """Print one line for a series of upcoming runs that have the same result: the fault is allowed or denied.
+        """Print one line for a series of upcoming runs that would all allow the fault, or all deny it.
 
         Below that line, explain any denials that will apply in those runs but do not apply now.
         """

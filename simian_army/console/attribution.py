@@ -24,7 +24,7 @@ from simian_army.results.model import Result
 from simian_army.results.record import FaultRecord, read_record
 
 MARGIN = timedelta(minutes=5)
-"""A fault counts as a possible cause of an incident if it was active within this margin of the incident.
+"""How long before or after an incident a fault can be active and still count as a possible cause.
 
 The margin allows for delayed alerts, and for users who remember the time only roughly.
 """
@@ -37,7 +37,7 @@ No fault has a planned duration longer than this.
 
 
 class Asked(Value):
-    """The targets or namespace that a user looked up, to find out whether a fault caused an incident.
+    """The subject of a search on the "Was it us?" page: either specific targets or a whole namespace.
 
     A search for targets sets ``targets``, and also covers the workloads that they belong to. A search for a whole
     namespace sets ``namespace`` and ``platform`` instead.
@@ -52,7 +52,7 @@ class Asked(Value):
     def groups(self) -> set[str]:
         """The workloads that the targets belong to.
 
-        Nodes are excluded, because a search for one node should not match its whole node pool.
+        Nodes are left out. Otherwise, a search for one node would match every node in its pool.
         """
         return {target.group for target in self.targets if target.kind != "node"} - {""}
 
@@ -172,9 +172,10 @@ def identify(name: str, known: Sequence[Target]) -> Asked:
 def read_faults(
     ledger: SqlLedger, watchdog: WatchdogState, intents: Sequence[AuditEvent], asked: Asked, moment: datetime
 ) -> list[PastFault]:
-    """Pick the faults in ``intents`` that are relevant to the user's search, and read their history from the ledger.
+    """Read the history of the faults that are relevant to the user's search.
 
-    A fault is relevant if it affected the targets in ``asked``, or if it may have been active at ``moment``.
+    ``intents`` holds the initial event of each fault to consider. A fault is relevant if it affected the targets in
+    ``asked``, or if it may have been active at ``moment``.
     """
     late = _late_runs(ledger)
     wanted = [each for each in intents if asked.way_of(each) or each.run in late or _was_planned_for(each, moment)]

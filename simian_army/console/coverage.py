@@ -51,7 +51,7 @@ class CoverageSource(Value):
         self.cache.refresh(MAX_AGE, [self.console.context.ledger.last_seq(phase) for phase in RESULT_PHASES])
 
     def get(self) -> tuple[Coverage | None, str]:
-        """Return the cached coverage table and an error message, which is empty unless the read failed.
+        """Return ``(cached coverage table, error message)``. The message is empty unless reading the table failed.
 
         The table is None if the read failed, or if the first read has not finished yet.
         """

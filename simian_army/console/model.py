@@ -1,4 +1,4 @@
-"""The types that make up a console view, and the context passed to it."""
+"""The web console's data types: views, actions, requests, results and shared context."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Console(Value):
 
     @property
     def may_start(self) -> bool:
-        """True if `console.start` lets users start faults or unblock them, for example by lifting a halt."""
+        """True if `console.start` lets users take risky actions, such as starting a game day or lifting a halt."""
         return self.context.loaded.settings.console.start
 
     def require_start(self) -> None:
@@ -72,7 +72,7 @@ class Visit(Value):
 
     @property
     def context(self) -> Context:
-        """A copy of the console's context that records the user who pressed the button as the author of new events.
+        """A copy of the console's context, in which new events are attributed to the user who pressed the button.
 
         Faults and game days need their own leader lease and event listeners, so run them with `open_context` instead.
         """

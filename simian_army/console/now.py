@@ -133,7 +133,7 @@ def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> A
 
 
 def _with_halts(line: Answer, around: FleetState) -> Answer:
-    """Add any halts to the headline.
+    """Update the page's status headline to show whether the fleet or any namespaces are halted.
 
     The headline of a halted fleet is never green. If the headline reports an active fault or an unknown state, that
     warning stays first and the halt is appended.

@@ -44,7 +44,7 @@ class Pages(Value):
         return self._layout(view.title, view=view, content=self.content(view, query), answer=None)
 
     def answer(self, answer: Answer) -> str:
-        """Return a page containing only an action's result, which the browser script copies into the open page."""
+        """Render the result of a button press as a minimal page. JavaScript copies the result into the current page."""
         return self._layout(answer.word, view=None, content="", answer=answer)
 
     def _layout(self, title: str, **values: object) -> str:

@@ -73,7 +73,7 @@ async def _stream(pages: Pages, view: View, request: Request) -> Response:
 
 
 async def _changes(pages: Pages, view: View, query: Mapping[str, str]) -> AsyncIterator[str]:
-    """Yield a server-sent event after each read of a view: its HTML if that changed, or else an empty keep-alive.
+    """Poll a view and yield server-sent events: the new HTML if the view changed, or an empty keep-alive if not.
 
     The first event includes the CSRF token, so that a page's buttons still work after the console restarts. It also
     names the fleet, because another fleet's console may have taken over the address.
@@ -102,7 +102,7 @@ async def _show_report(console: Console, request: Request) -> Response:
 
 
 def _report_page(context: Context, run: str) -> str:
-    """Return a run's report, with links back to the console and to the workloads that it tested."""
+    """Return a run's HTML report, with a link back to the console and links to the tested workloads."""
     report = read_report(context, events_of(context, run))
     workloads = dict.fromkeys(subject.name for subject in report.tested if subject.name.count("/") > 1)
     links = {name: f"/workload?{urlencode({'id': name})}" for name in islice(workloads, MAX_LINKS)}

@@ -129,8 +129,8 @@ def _stop_everything(visit: Visit) -> Answer:
 def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
     """Revert a run's faults, or all faults if ``run`` is empty.
 
-    ``halt`` is the ledger row number of the halt that preceded this revert, if any. Faults that the agent has reverted
-    since that row are reported too.
+    If this revert follows a halt, ``halt`` is that event's row number in the ledger. The result then also includes the
+    faults that the agent has reverted since the halt.
     """
     reason = visit.values.get("reason", "")
     try:

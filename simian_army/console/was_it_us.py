@@ -57,7 +57,7 @@ Only one search runs at a time, because listing all targets uses a lot of memory
 
 
 class Prospect(Value):
-    """The result of looking up a name: the matching targets, and whether each monkey could target them now.
+    """The targets that match a name, and whether each monkey could inject a fault into them now.
 
     If nothing matches, ``asked`` is None and ``unknown_name`` holds the message to show. ``error`` explains why the
     search may be incomplete, for example because the platform could not be queried.
@@ -247,7 +247,7 @@ def _pods(fleet: Fleet, found: Sequence[Target]) -> Sequence[Target]:
 
 
 def _answers(report: why.WhyReport, asked: Asked, live: Sequence[Target]) -> list[why.MonkeyAnswer]:
-    """Return whether each monkey could inject a fault now, for each target that matches the searched name."""
+    """Return whether each monkey could inject a fault right now into the targets that the user searched for."""
     if asked.namespace:
         found = [answer for part in report.within(NamedScope(asked.namespace)) for answer in part.answers]
     else:

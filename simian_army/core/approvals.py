@@ -20,7 +20,7 @@ It is set on the target's namespace or on a node.
 """
 
 ANSWERED = frozenset({Phase.INTENDED, Phase.DENIED})
-"""The event types that show that a pending fault has been approved or denied."""
+"""The event types that end a fault's wait for approval: INTENDED if it goes ahead, and DENIED if it does not."""
 
 
 LONGEST_WAIT = timedelta(days=7)
@@ -37,8 +37,8 @@ class ApprovalObject(NamedTuple):
 class Approval(Value):
     """The parsed approval annotation. ``runs`` holds the ids of the runs that it approves.
 
-    ``by`` and ``at`` are who wrote the annotation and when, according to the API server. They are informational, and do
-    not prove who gave the approval.
+    ``by`` is the annotation's field manager, and ``at`` is the time of the write, as recorded by the API server. They
+    are informational, and do not prove who gave the approval.
     """
 
     runs: frozenset[str]
@@ -122,7 +122,7 @@ def from_event(event: AuditEvent) -> PendingApproval:
 
 
 def answered_faults(ledger: Ledger, runs: Iterable[str]) -> set[tuple[str, str]]:
-    """Return the run id and target id of every fault in these runs that is no longer pending.
+    """Return the run id and target id of every fault in these runs that no longer awaits approval.
 
     Raises:
         LedgerError: the ledger cannot be read.

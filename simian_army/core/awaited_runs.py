@@ -1,4 +1,4 @@
-"""Track the runs that rollouts trigger.
+"""Track monkey runs that are triggered by a rollout.
 
 Each run is recorded in the ledger as soon as its rollout completes, so that a crash or a change of leader neither loses
 nor repeats it.
@@ -17,13 +17,13 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace
 
 RULE = "after-rollout"
-"""The ``rule`` value that identifies a FOUND ledger event as the record of a run triggered by a rollout."""
+"""When a rollout triggers a run, the pending run is stored in the ledger as a FOUND event with this ``rule``."""
 
 LONGEST_WAIT = timedelta(days=7)
 """How long a run that was triggered by a rollout may wait to start before it is dropped."""
 
 BEGUN = (Phase.FIRED, Phase.SKIPPED, Phase.FAILED)
-"""The event types that show that a run is no longer waiting to start."""
+"""The event types that end the wait for a run: it has started, been skipped or failed."""
 
 
 class AwaitedRun(Value):
@@ -77,7 +77,7 @@ def read_awaited_runs(ledger: Ledger, now: datetime) -> Sequence[AwaitedRun]:
 
 
 def key_for(ledger: Ledger, monkey: str, workload: Target, revision: str, *, is_newest: bool) -> str:
-    """Return the ledger key that ensures that a monkey runs only once for each revision of a workload.
+    """Return the ledger key that limits a monkey to one run per revision of a workload.
 
     If the revision already triggered a run, the same key is returned again, so the ledger rejects the duplicate.
     However, if that run was cancelled before it started, for example by a rollback, a new key allows another attempt.

@@ -45,7 +45,7 @@ class Ledger(Protocol):
         """Return the faults that started at or after ``since``, oldest first, excluding dry runs.
 
         Older faults are included too if they are still active, or if their run failed and has not been analysed.
-        Resilience tests (`simian test`) are left out, unless one is stuck because its test pod cannot be deleted.
+        Resilience tests (`simian test`) are left out, except those whose test pod could not be deleted.
         """
         ...
 
@@ -56,8 +56,8 @@ class Ledger(Protocol):
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
         """Return the faults that have no outcome yet, that is, no record of whether their workloads recovered.
 
-        Each fault is returned as a pair: its INTENDED event, and the event that ended it or marked it as STUCK (None if
-        there is no such event).
+        Each fault is returned as a pair: its initial (``INTENDED``) event, and the event that ended it or reported it
+        as stuck (None if there is no such event).
         """
         ...
 
@@ -80,9 +80,10 @@ class Ledger(Protocol):
         ...
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a ledger row number after which the monkey named ``entry`` has no failures, or 0 if it never failed.
+        """Return the ledger row of the latest failure of the monkey named ``entry``, or 0 if it never failed.
 
-        This is the row of the monkey's latest failure or latest analysis, whichever is later.
+        If an analysis (`simian analyse`) was recorded for the monkey after that failure, return the row number of the
+        latest analysis instead.
         """
         ...
 
@@ -144,7 +145,7 @@ class Lease(Protocol):
         ...
 
     def renew(self) -> None:
-        """Renew the lease now. A thread calls this every few seconds while we hold it."""
+        """Renew the lease now. While this process holds the lease, a thread calls this method every few seconds."""
         ...
 
     def release(self) -> None:
@@ -219,7 +220,7 @@ class HaltState(Value):
 
 
 class HaltSwitch(Protocol):
-    """Reports halts. The fleet is halted if any source, such as the ledger, a file or a ConfigMap, has a halt."""
+    """Reports whether the fleet has been halted through any source, such as the ledger, a file or a ConfigMap."""
 
     def read_now(self, platform: str = "", scopes: Collection[str] = ()) -> HaltState:
         """Read the current halts directly from their sources, bypassing the cache.
@@ -232,8 +233,8 @@ class HaltSwitch(Protocol):
     def last_read(self, platform: str = "", scopes: Collection[str] = (), max_wait: float = 0.0) -> HaltState:
         """Return the most recently read halt state, without blocking.
 
-        If a source of halts, such as a ConfigMap, has been unreadable for more than ``max_wait`` seconds, it is assumed
-        to contain a halt.
+        If a source of halts, such as a ConfigMap, has been unreadable for more than ``max_wait`` seconds, assume that a
+        halt is in effect.
         """
         ...
 
@@ -270,5 +271,5 @@ class Spool(Protocol):
         ...
 
     def drop(self, size: int) -> None:
-        """Delete the events that ``read`` returned, given the ``size`` that it reported. Newer events are kept."""
+        """Delete the events that have been read, and keep newer ones. ``size`` is the size that ``read`` returned."""
         ...

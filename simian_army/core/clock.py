@@ -83,7 +83,7 @@ def server_date(header: str, sent: float, got: float) -> ServerDate | None:
 
 
 def is_fresh(answer: ServerDate, clock: Clock) -> bool:
-    """Return True if the response is recent enough to estimate the server's clock from."""
+    """Return True if the response is recent enough to be used for estimating the server's current time."""
     return clock.monotonic() - answer.got <= FRESH
 
 

@@ -98,7 +98,10 @@ class Forbidden(PlatformError):
 
 
 class WrongPlace(PlatformError):
-    """The connection leads to a different cluster, account or server than the target's. The message names both."""
+    """This process is connected to the wrong cluster, account or server for the target.
+
+    The message names both the expected and the actual location.
+    """
 
 
 class Gone(PlatformError):
@@ -155,7 +158,7 @@ class NotLeader(SimianError):
 
 
 class AgentGone(SimianError):
-    """The agent exited before completing a command's request, and no other agent has taken over."""
+    """The agent exited before completing a request from the CLI, and no other agent has taken over."""
 
     exit_code = 4
 
@@ -164,4 +167,4 @@ STOPPING = "this process is stopping"
 """The reason for refusing a fault after Ctrl-C or SIGTERM, or while the agent reloads its configuration."""
 
 NOTHING_CHANGED = (Refused, Gone, Conflict, Forbidden)
-"""The errors that prove that a change was not applied. After any other error, it may have been."""
+"""These errors guarantee that nothing was changed. After any other error, the change may have been applied."""

@@ -97,8 +97,8 @@ class Run(Value):
     - ``digest``: the SHA-256 of the sorted candidate ids.
     - ``request``: the ledger row of the request that started the run; None for a scheduled run.
     - ``dry_run``: True for a dry run.
-    - ``only_in``: the only namespace that the faults may harm; empty if there is no such limit. The limit also applies
-      when a fault is approved and while it is active.
+    - ``only_in``: the only namespace that the faults may harm; empty if unrestricted. This is checked again after a
+      fault is approved, and while it is active.
     - ``traffic``: if True, test requests are sent to the workloads that the run's faults affect.
     """
 
@@ -114,7 +114,7 @@ class Run(Value):
 
 
 NO_RUN = Run("", "", datetime.min.replace(tzinfo=UTC), "")
-"""The placeholder run for events that do not belong to one, such as a halt."""
+"""A placeholder ``Run`` for events that are not part of any run, such as a halt."""
 
 
 class HeldFault(Value):

@@ -30,9 +30,9 @@ A fault may take down its target, nothing at all, or its blast radius (the other
 """
 
 STAYS = "the fault stays active until you revert it or start an agent"
-"""The ``without_agent`` text for fault kinds that never end on their own.
+"""The warning about what happens to an active fault if both the agent and the watchdog die.
 
-It warns users of what happens if both the agent and the watchdog die while the fault is active.
+Fault kinds that never end on their own use it as their ``without_agent`` attribute.
 """
 
 Permission: TypeAlias = tuple[str, str, str, str]
@@ -210,7 +210,7 @@ class FaultOptions(Value):
     def most_stopped(self, fault: Fault) -> int | None:
         """Return the maximum number of pods or instances that the fault takes down in each affected workload.
 
-        Return None if the fault kind declares no limit, in which case it is assumed to take down all that it affects.
+        Return None if the fault kind declares no limit. Every affected pod or instance is then assumed to go down.
         """
         return None if self.most_unavailable is None else int(self.most_unavailable(fault))
 

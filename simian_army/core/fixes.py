@@ -46,7 +46,7 @@ def join_fixes(fixes: Sequence[Fix]) -> Fix | None:
 
 
 def agree_on_members(denied: Sequence[Verdict]) -> list[Verdict]:
-    """Return the denials, adjusted so that they give consistent advice on scaling up each group.
+    """Return the denials, adjusted so that they all suggest the same replica count for a given workload.
 
     For example, if one guard suggests 3 replicas and another suggests 4, both verdicts will suggest 4.
     """

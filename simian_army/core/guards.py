@@ -1,4 +1,4 @@
-"""Call the guards that decide whether a fault may happen. A guard that fails or times out denies the fault."""
+"""Run the guards (safety checks) for a fault. If a guard raises an exception or times out, the fault is denied."""
 
 from __future__ import annotations
 

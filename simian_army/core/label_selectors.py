@@ -61,7 +61,7 @@ def query_keys(query: str) -> list[str]:
 def compile_selector(selector: Mapping[str, Any] | None) -> LabelMatcher:
     """Return a function that matches labels against a LabelSelector.
 
-    None matches nothing, and an empty selector matches everything.
+    If ``selector`` is None, no labels match. An empty selector matches everything.
 
     Raises:
         ValueError: the selector is malformed or has an unknown operator.

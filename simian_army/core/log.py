@@ -10,10 +10,10 @@ from typing import Any
 from urllib.parse import unquote
 
 JSON_LINES = threading.Event()
-"""Set while stderr is consumed as a JSON log, in which case every line written to it must be JSON."""
+"""A flag that indicates that stderr is a JSON log. While it is set, every line written to stderr must be JSON."""
 
 BEFORE_MESSAGE: list[Callable[[], None]] = []
-"""Callbacks run before each message, so that a command can clear its status line first."""
+"""Functions to call before each message is logged, so that a CLI command can clear its status line first."""
 
 
 def warn(event: str, **words: str) -> None:

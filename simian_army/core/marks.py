@@ -44,7 +44,7 @@ Each entry is a kind and a name, such as ``secret shop/NAME`` for the backup of 
 """
 
 UNMARKED = "unmarked"
-"""The key in ``Evidence.facts`` under which a failed revert lists the objects that lost the fault's mark.
+"""The ``Evidence.facts`` key for the objects that could not be reverted because their mark was missing.
 
 The mark is the label and annotation that a fault puts on the objects it changes.
 """
@@ -172,7 +172,7 @@ A mark's signature covers the target's id, so that id is needed to verify a mark
 """
 
 MARKED_OBJECTS = "bearers"
-"""The key in a mark's undo data for the list of objects that the fault annotates in addition to its target.
+"""The key under which a fault's undo data lists the objects that it annotates, other than its target.
 
 Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
 """
@@ -194,10 +194,10 @@ def created_object_name(fault: Fault) -> str:
 
 
 def signed_target_id(mark: Mark, uid: str, place: str) -> str:
-    """Return the target id to use when verifying the signature of a mark that was found on an object.
+    """Return the target id needed to verify the signature of an object's mark (its fault annotation).
 
-    Usually the object is the fault's target, so this is the object's own ``uid``. A fault can also mark other objects,
-    which its undo data lists by ``uid`` or by ``place`` (``kind/namespace/name``). For those, return the target id that
+    Usually the object is itself the target, so this is its ``uid``. A fault can also annotate other objects, which are
+    listed in ``mark.undo`` by ``uid`` or by ``place`` (``kind/namespace/name``). For those, return the target id that
     is stored in the mark.
     """
     target, objects = mark.undo.get(SIGNED_FOR), mark.undo.get(MARKED_OBJECTS)
@@ -207,7 +207,7 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
 
 
 def is_created_for(mark: Mark, place: str) -> bool:
-    """Return True if an object is named after a resource that the fault created, as a pod is named after its owner.
+    """Return True if an object's name shows that it belongs to a resource that the fault created.
 
     ``mark`` is the fault's record, and ``place`` identifies the object as ``kind/namespace/name``. For example,
     ``pod/shop/proxy-x7f2k`` matches if the fault created a resource named ``proxy`` in the ``shop`` namespace.

@@ -55,7 +55,8 @@ class Floor(Value):
     """A lower limit on a group's size: a PodDisruptionBudget, an autoscaler, or an ASG's MinSize.
 
     ``room`` is how many more pods or instances may be disrupted now, or None if unknown. ``detail`` shows the
-    underlying numbers. ``fix`` is the change that would allow one more disruption, or None if only waiting helps.
+    underlying numbers. ``fix`` is the change that would allow one more disruption, or None if the only option is to
+    wait.
     """
 
     name: str
@@ -68,7 +69,7 @@ class Floor(Value):
 
 
 Json: TypeAlias = Mapping[str, Any]
-"""A JSON object: string keys, and values of JSON's own types only."""
+"""A JSON object. Its keys are strings, and its values must be plain JSON types."""
 
 NOTHING: Json = {}
 
@@ -144,8 +145,8 @@ class Fault:
       state here.
     - ``hold``: the fault's duration; 0 for momentary faults, such as an eviction.
     - ``slot``: a deduplication key. A run injects at most one fault with each key. If empty, the target's id is used.
-    - ``others``: the blast radius as the guards saw it, that is, everything else the fault affects. It is not stored in
-      the ledger.
+    - ``others``: everything else the fault affects (its blast radius) at the time of the safety checks. This field is
+      not stored in the ledger.
     - ``groups``: the groups in the blast radius that are expected to recover. Unlike ``others``, these are recorded.
     - ``instead``: fallbacks. If this fault does not apply to the target, the first applicable fallback is injected.
     - ``origin``: the cluster in which the fault was injected; None if not recorded (see core/origin.py).
@@ -197,7 +198,7 @@ class Finding(PublicValue):
 
 
 class Fix(PublicValue):
-    """A suggested change that would make a guard allow a fault that it denied.
+    """A suggested change that would allow a denied fault to pass a guard.
 
     ``change`` is one of:
 
@@ -244,7 +245,7 @@ class Verdict(PublicValue):
 
 
 class Halt(PublicValue):
-    """An emergency stop for faults in the whole fleet or in one ``scope``. It records who set it, when and why.
+    """An emergency stop that blocks faults, fleet-wide or in one ``scope``. It records who set it, when and why.
 
     ``source`` is where the halt was set, such as the ledger or a ConfigMap, and ``ends`` explains how to lift it. To be
     safe, an unreadable source also counts as a halt. In that case ``doubt`` is True, and ``reason`` names the source
@@ -284,7 +285,7 @@ class Identity:
 
 
 class Health(PublicValue):
-    """The health of a group, such as a Deployment: its ready and desired numbers of replicas (pods or instances).
+    """The health of a group such as a Deployment: how many of its desired replicas (pods or instances) are ready.
 
     - ``whole``: True if the group is fully healthy; None if unknown.
     - ``up``: the ids of the ready replicas.
@@ -334,14 +335,14 @@ It is used, for example, when an optional configuration section is missing.
 
 
 COMPLETED, ABORTED, BROKEN = "completed", "aborted", "broken"
-"""The ways in which an active fault can end without the agent ending it.
+"""The ways in which an active fault can end on its own, before the agent reverts it.
 
 ``COMPLETED``: it ran to completion. ``ABORTED``: it did not go as planned, so the run proves nothing. ``BROKEN``: the
 platform detected that the steady state was violated.
 """
 
 STEPS = "platform_steps"
-"""The key in a revert's ``Evidence.facts`` that lists the platform's actions during the fault.
+"""The ``Evidence.facts`` key for the list of actions that the platform took during a fault. Set by the revert.
 
 Each item has ``at`` (ISO time) and ``text``. The ledger stores the list under the same key, and reports show it.
 """

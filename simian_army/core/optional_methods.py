@@ -41,13 +41,13 @@ class NeedsByPlatform(Protocol):
     """A read-only monkey that reads different target kinds on each platform."""
 
     def needs_on(self, platform: str) -> Needs:
-        """Return the monkey's requirements on a platform; ``kinds`` is empty if it has nothing to report there."""
+        """Return the data that the monkey needs from a platform. Its ``kinds`` field is empty if none is needed."""
         ...
 
 
 @runtime_checkable
 class HasOptionalKinds(Protocol):
-    """A read-only monkey that may inspect extra kinds of resource, depending on what the fleet's faults affect."""
+    """A read-only monkey that can inspect extra kinds of resource when they are relevant to the configured faults."""
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
         """Return the kinds of resource to inspect in addition to the monkey's usual ones.
@@ -113,15 +113,15 @@ class _HasNeeds(Protocol):
 
 
 def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
-    """Return a monkey's requirements on a platform: its faults or target kinds, and the data that it reads."""
+    """Return what a monkey needs from a platform: the faults to inject or targets to list, and the data to read."""
     return monkey.needs_on(platform) if isinstance(monkey, NeedsByPlatform) else monkey.needs
 
 
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
     """Return the kinds of resource that a read-only monkey inspects in addition to its usual ones.
 
-    The monkey chooses them based on ``affected``, the kinds that the fleet's faults can affect. The result is empty if
-    the monkey has no ``optional_kinds`` method.
+    ``affected`` lists the kinds that the fleet's faults can affect, and is passed to the monkey's ``optional_kinds``
+    method. If there is no such method, the result is empty.
     """
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 

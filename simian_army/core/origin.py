@@ -2,8 +2,8 @@
 
 In any other cluster, a revert would find neither the target nor our mark, and so would appear to have succeeded.
 
-Only Kubernetes needs this check. On AWS and toxiproxy, a target's id says where the target is (its account and region,
-or its server), so those platforms detect a wrong connection themselves and raise ``WrongPlace``.
+Only Kubernetes needs this check. On AWS and toxiproxy, a target's id includes its location (the account and region,
+or the server), so those platforms detect a wrong connection themselves and raise ``WrongPlace``.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class ClusterPlatform(Protocol):
         ...
 
     def identities(self) -> Sequence[Identity]:
-        """Fetch the cluster's uid from the API server, and return a sequence with one ``Identity`` that holds it."""
+        """Fetch the cluster's uid from the API server, and return its ``Identity`` as a one-item sequence."""
         ...
 
     def get(self, target: Target) -> Json | None:
@@ -129,7 +129,7 @@ def cluster_of(identity: Identity | None) -> str:
 
 
 def failed_revert(error: Exception) -> Evidence:
-    """Convert an exception that was raised during a revert to an ``Evidence`` that reports the failure."""
+    """Convert an exception raised during a revert into a failed result."""
     if isinstance(error, WrongPlace):
         return Evidence(holds=False, detail=str(error), code=Code.WRONG_PLACE)
     return Evidence(holds=False, detail=f"{type(error).__name__}: {error}")

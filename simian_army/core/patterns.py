@@ -11,10 +11,10 @@ _WILDCARDS = frozenset("*?[")
 
 
 class Scopes(Value):
-    """A filter for scopes, such as namespaces. It holds several lists of patterns, and all must allow a scope.
+    """A filter for scopes, such as namespaces. A scope passes only if every list of patterns allows it.
 
     A list allows a name that matches one of its patterns and none of its exclusions, which begin with ``!``. A list
-    with only exclusions allows every other name.
+    with only exclusions allows any name that is not excluded.
     """
 
     lists: tuple[tuple[str, ...], ...]
@@ -24,7 +24,7 @@ class Scopes(Value):
         return all(matches_patterns(name, patterns) for patterns in self.lists if patterns)
 
     def exact(self) -> tuple[str, ...] | None:
-        """Return the sorted names of all allowed scopes, if the patterns list them explicitly rather than by wildcard.
+        """Return the allowed scopes (such as namespaces) in sorted order, if the patterns name them without wildcards.
 
         Return None if the set is open-ended, for example if the only pattern is ``shop-*``.
         """

@@ -48,8 +48,8 @@ class HasData(Protocol):
 class Payload:
     """A JSON object with typed fields. ``data`` is the object as it is stored.
 
-    The constructor stores exactly the fields that it is given. Reading a field whose key is missing, or has a value of
-    another type, returns the field's default. A payload that has no keys evaluates to False.
+    The constructor stores exactly the fields that it is given. If a stored value is missing or has the wrong type,
+    reading the field returns its default. A payload that has no keys evaluates to False.
     """
 
     data: Json
@@ -203,15 +203,15 @@ def rows(key: str, kind: type[P]) -> Sequence[P]:
 
 
 def values(key: str, kind: Any, default: T) -> T:
-    """Declare an optional field that msgspec converts to ``kind``: a ``Value``, or a tuple of them."""
+    """Declare an optional field of type ``kind``, which is a ``Value`` class or a tuple type with ``Value`` items."""
     return stored(key, (*OBJECT, *ARRAY), default, decode=lambda v: convert(v, kind), encode=to_builtins, optional=True)
 
 
 def coded(key: str, subject: str = "", *, optional: bool = False) -> Reason:
     """Declare a field that holds a ``Reason``: a message and its machine-readable code.
 
-    Earlier releases stored only the message, so for their rows the code is inferred from the text. ``subject`` selects
-    the set of patterns to match the text against (see ``derive_reason``).
+    Ledger rows from earlier releases have no code, so it is inferred from the message. ``subject`` selects the patterns
+    used to infer it (see ``derive_reason``).
     """
     field = _Field(lambda payload: read_reason(payload.data, key, subject))
     field.write = lambda reason: reason_json(key, reason) if reason or not optional else NO_KEYS

@@ -71,13 +71,13 @@ class EventData(Payload):
 
     @property
     def cluster(self) -> str:
-        """The uid of the Kubernetes cluster that the event is about; empty if it names none."""
+        """The uid of the Kubernetes cluster that the event is about; empty if no cluster was recorded."""
         location = self.location
         return location.cluster if location else ""
 
     @property
     def notified_owners(self) -> Sequence[str]:
-        """The owners to notify about this event. If the event has no ``owners`` field, the target's owners are used."""
+        """The owners to notify: those in the event's ``owners`` field, or the target's owners if it is missing."""
         return self.owners if "owners" in self.data else self.target.owners
 
 
@@ -149,7 +149,7 @@ class WarningRow(SelectedRow):
 
 
 class DeniedRow(SelectedRow):
-    """A denied fault. ``changes`` maps each guard to the change that would lift its denial.
+    """A denied fault. For each guard that denied it, ``changes`` describes what the user could do to allow it.
 
     Events written by early releases have no ``group``.
     """
@@ -159,7 +159,7 @@ class DeniedRow(SelectedRow):
     changes: Mapping[str, str] = json_object("changes")
 
     def change_for(self, guard: str) -> str:
-        """Return the change that would lift a guard's denial, or an empty string if it is unknown."""
+        """Return the suggested fix for this guard's denial, or an empty string if there is none."""
         change = str(self.changes.get(guard, ""))
         return "" if change == SEE_REASON else change
 
@@ -217,10 +217,9 @@ class SummaryData(SelectionData):
 
     @property
     def is_summary(self) -> bool:
-        """True if this payload really is a run summary.
+        """True if the event contains a run summary.
 
-        Summaries are stored in DENIED and CLOSED events, but those event types are also used for single faults and
-        reverts.
+        Checking the event type is not enough: a DENIED or CLOSED event may instead describe a single fault or revert.
         """
         return "taken" in self.data
 
@@ -234,8 +233,8 @@ class SkipData(EventData):
 
     Such an event records that a run was skipped, or that a request or a game day was refused.
 
-    ``at`` is when the run was due. ``exit_code`` is the exit code for the command that sent the request, and
-    ``refusal`` is the part of the reason that tenants may see.
+    ``at`` is when the run was due. If a CLI command sent the request, that command exits with ``exit_code``.
+    ``refusal`` is the part of the reason that is safe to show in a GameDay resource's status.
     """
 
     reason: str = text("reason")
@@ -400,7 +399,7 @@ class IntentData(FaultData):
 
 
 class AttemptKeys(TypedDict, total=False):
-    """The subset of an INTENDED event's payload that is needed for an entry in the fault history (an ``Attempt``).
+    """The keys that must be read from an INTENDED event to add its fault to the history, as an ``Attempt``.
 
     Decoding only these keys is eight times faster, mainly because it skips the guards' verdicts.
     """
@@ -431,8 +430,8 @@ class EffectData(EventData):
 class AdoptionData(EventData):
     """The payload of an ADOPTED event: this process took over a fault that another process injected.
 
-    ``seconds_left`` is the fault's remaining duration. For an orphaned fault, ``by`` says whether it was found through
-    its mark or through a watchdog record.
+    ``seconds_left`` is the fault's remaining duration. For an orphaned fault, ``by`` records how it was found: through
+    the mark on its target, or through a watchdog record.
     """
 
     fault: str = text("kind")
@@ -450,13 +449,13 @@ class EndData(EventData):
 
     These are REVERTED, STUCK and UNKNOWN events, and CLOSED events that have a target.
 
-    - ``why``: the reason for the revert. ``detail``: the state observed afterwards. ``took``: the seconds that the
-      revert took.
+    - ``why``: the reason for the revert. ``detail``: the state observed afterwards. ``took``: the revert's duration in
+      seconds.
     - ``tries``: how many revert attempts failed. ``unmarked``: the objects that lost their mark.
     - ``inconclusive``: why the outcome will be inconclusive, if that is already known.
     - ``steps``: the actions that the platform took during the fault, as reported by the fault kind. ``timed_steps``
       has the time and text of each step.
-    - ``recovered``: the seconds that the target's group took to recover from a momentary fault; None if no recovery
+    - ``recovered``: how many seconds the target's group took to recover from a momentary fault; None if no recovery
       was seen.
     - ``is_forced``: True if a user closed the fault without reverting it. ``author`` and ``reason`` say who did so and
       why, ``was`` is the fault's previous phase, and ``left`` lists the changes that remain.
@@ -570,7 +569,7 @@ class CauseRow(Payload):
 class AnalysisData(EventData):
     """The payload of an ANALYSED event, which records why a run failed.
 
-    ``groups`` lists the groups in which further faults were blocked because of the failure.
+    ``groups`` lists the workloads that were blocked from receiving new faults after the failure.
     """
 
     author: str = text("author")
@@ -585,7 +584,7 @@ class SteadyStateData(EventData):
     It holds the fields of a ``Measurement`` or a ``Conclusion``, plus the following:
 
     - ``step``: the number of a game day's step; 0 for the whole game day.
-    - ``subject``: what the checks were run for, if not for a fault.
+    - ``subject``: set if something other than a fault, such as a rollout, triggered the checks.
     - ``runs``: the runs that a game day's conclusion covers.
     - ``unmeasured``: why a workload's clients were not measured. An event with this field has no measurement.
     """
@@ -624,7 +623,7 @@ class FindingData(EventData):
     - ``state``: the finding's state, if a monkey reported the finding.
     - ``awaited``: the pending run that a rollout has triggered.
     - ``case``: the details of a rollback.
-    - ``cause``: set when a user marks a remedy as done. It is the number of the matching cause in the run's analysis.
+    - ``cause``: set when a user marks a fix as done. It identifies the fixed cause by its number in `simian analyse`.
     """
 
     rule: str = text("rule")
@@ -806,7 +805,7 @@ class StepEndData(GameDayData):
 
 
 class WaitData(GameDayData):
-    """The payload for a game day that is waiting before a step. See ``Waiting``."""
+    """The event payload that records why a game day is waiting to start a step. See ``Waiting``."""
 
     waits_for: str = text("for")
     coded_why: Reason = coded("why", "wait")
@@ -849,7 +848,7 @@ _OLDER_GUARDS = frozenset(GUARDS)
 
 
 def with_todays_guards(data: Json) -> Json:
-    """Return an event's data with old guard names replaced by the current ones, in its verdicts and run summary.
+    """Return an event's data, updating any old guard names in its verdicts and run summary.
 
     Malformed data is returned unchanged, because a revert still needs the fields that are readable.
     """

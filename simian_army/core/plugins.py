@@ -25,7 +25,7 @@ KINDS = {
     "notifier": "simian_army.notifiers",
     "rule": "simian_army.rules",
 }
-"""The kinds of plug-in, each with the entry point group under which packages register it."""
+"""Maps each kind of plug-in to the entry point group that packages use to register their plug-ins."""
 
 OURS = "simian-army"
 """The name of our own distribution."""
@@ -96,7 +96,7 @@ class Plugin(Value):
     def parameters(self) -> Mapping[str, str]:
         """Maps the name of each of the plug-in's parameters to a description.
 
-        A fault's descriptions give the meaning and allowed values. Those of other plug-ins give the type and default.
+        Fault parameters are described by their meaning and allowed values, and others by their type and default.
         """
         if self.make is None:
             return {}
@@ -138,7 +138,7 @@ class Plugin(Value):
     def passed_on(self, fault: str = "") -> Params:
         """Return the parameters that this monkey accepts as ``**params`` and forwards to its fault.
 
-        These are the parameters declared by the fault kind named ``fault`` and by the monkey's default fault kinds.
+        The result combines the parameters of the given ``fault`` with those of the monkey's default faults.
         """
         assert self.make is not None  # noqa: S101 - callers have checked it
         kinds = [parameter.kind for parameter in inspect.signature(self.make).parameters.values()]
@@ -253,7 +253,7 @@ def _type_and_default(parameter: inspect.Parameter) -> str:
 def _load(kind: str, name: str, points: Sequence[EntryPoint]) -> Plugin:
     origins = list(dict.fromkeys(_origin(point) for point in points))
     if len(origins) > 1:
-        error = f"two packages provide this plug-in: {' and '.join(origins)}; uninstall one of them"
+        error = f"multiple packages provide this plug-in: {' and '.join(origins)}; uninstall all but one"
         return Plugin(kind, name, ", ".join(origins), error=error)
     point, origin = points[-1], origins[0]
     try:

@@ -149,7 +149,7 @@ class Callers(Value):
 class PodSource(Protocol):
     """Watches the pods of one cluster during a fault.
 
-    Read errors are not raised. They are passed on as text ("gaps"), so that the report can say what was not observed.
+    Read errors are passed on as messages instead of being raised, so that the report can point out gaps in the data.
     """
 
     def follow(self, group: str, listener: PodListener) -> Callable[[], None]:

@@ -1,4 +1,4 @@
-"""Build the commands that users copy from our output. Each command names its configuration file or cluster."""
+"""Build the commands that our output suggests to users. Each one specifies which config file or cluster to use."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ without changing anything.
 """
 
 CONTEXT = "CONTEXT"
-"""The placeholder for ``--context`` in printed commands, which the user must replace.
+"""A placeholder in printed commands. The user must replace it with the name of a kubeconfig context.
 
 A process inside a cluster has no kubeconfig, so it does not know the context's name.
 """
 
 CONFIG = "CONFIG"
-"""The placeholder for the configuration file's path in printed commands, which the user must replace."""
+"""A placeholder in printed commands. The user must replace it with the path of the configuration file."""
 
 SHELL_COMMANDS = ("kubectl", "aws", "simian")
-"""The programs that suggested fixes can invoke.
+"""The programs that may be invoked in a suggested fix.
 
 A suggestion that starts with one of these names is displayed as a shell command, and any other as ordinary text.
 """
@@ -66,8 +66,7 @@ class Destination(NamedTuple):
 UNKNOWN = Destination(Path(CONFIG), CONTEXT, "PROFILE")
 """Placeholders for the configuration file, kubeconfig context and AWS profile in printed commands.
 
-They are used when it is not known which fleet a command is for, so that a pasted command cannot run against the wrong
-one.
+They are used when the intended fleet is unknown, so that a pasted command cannot run against the wrong fleet.
 """
 
 _destination = Destination()
@@ -77,7 +76,7 @@ _thread_destination: ContextVar[Destination | None] = ContextVar("destination", 
 def set_destination(destination: Destination) -> None:
     """Set the configuration file, kubeconfig context and AWS profile that printed commands refer to.
 
-    This applies to the whole process. Inside a ``thread_destination`` block, it applies only to the current thread.
+    The setting is process-wide, except inside a ``thread_destination`` block, where it affects only the current thread.
     """
     global _destination  # noqa: PLW0603 - messages are written in every package, and all need it
     if _thread_destination.get():

@@ -92,7 +92,8 @@ class Monkey(Protocol):
     """Proposes faults for targets. A monkey does no I/O, reads no clock, and takes all randomness from ``rng``.
 
     ``candidates`` are the eligible targets. ``want`` returns how many faults to inject, and ``propose`` yields a fault
-    for each candidate, in random order. The engine injects those that all guards allow, up to that number.
+    for each candidate, in random order. The engine injects the faults that all guards allow, until it reaches the
+    number returned by ``want``.
     """
 
     @property
@@ -189,7 +190,7 @@ class FaultKind(Protocol):
         Restore only the fields that still have the values that the fault set.
 
         In the returned evidence, ``holds`` is True if no effect of the fault remains: the prior state is restored, the
-        target is gone, or another writer has overwritten the fault's changes. The evidence's ``detail`` says which.
+        target is gone, or another writer has overwritten the fault's changes. Explain which case applies in ``detail``.
         """
         ...
 
@@ -221,7 +222,7 @@ class Platform(Protocol):
         ...
 
     def identity(self, target: Target) -> Identity:
-        """Return the identity and clock of the target's cluster, account or server, as the platform reports them."""
+        """Query the target's cluster, account or server for its identity and its current time."""
         ...
 
     def identities(self) -> Sequence[Identity]:
@@ -306,17 +307,17 @@ class ConfiguredMonkey(Value, dict=True):
 
     @cached_property
     def survey(self) -> Survey:
-        """The platform's ``survey`` method, which reads the health of many groups.
+        """A function that reads the health of many groups, such as Deployments, in one call.
 
-        If the platform has no such method, the groups are read one at a time.
+        It is the platform's ``survey`` method if there is one. Otherwise, it reads the groups one at a time.
         """
         return survey_of(self.platform)
 
     @cached_property
     def parts(self) -> Parts:
-        """The platform's ``parts`` method, which splits a selector by namespace, region or server.
+        """A function that splits a selector into one selector per namespace, region or server.
 
-        If the platform has no such method, the selector is not split.
+        If the platform has no ``parts`` method, the selector is not split.
         """
         return parts_of(self.platform)
 

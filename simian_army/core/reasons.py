@@ -121,8 +121,8 @@ def read_reason(data: Mapping[str, Any], key: str, subject: str = "") -> Reason:
 def derive_reason(subject: str, text: str) -> Reason:
     """Infer a reason's code from its text, for ledger rows that were written before codes existed.
 
-    This is the only function that parses messages. ``subject`` selects the patterns to try. It is normally the key
-    under which the text is stored, but game day events use ``step``, ``wait`` or ``order``.
+    This is the only function that parses messages. ``subject`` selects the patterns to try. Pass the name of the
+    payload field that holds the text or, for a game day event, ``step``, ``wait`` or ``order``.
     """
     for code, pattern in _patterns(subject):
         if match := pattern.match(text):

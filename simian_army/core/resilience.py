@@ -34,7 +34,7 @@ PYTHON_IMAGE = "python:3.13-alpine@sha256:bf12ecc0bea3f171d55145dd02c78b5eeb09f3
 
 
 class ResilienceSettings(Value):
-    """The settings from the ``resilience`` section of the configuration, which documents each field."""
+    """The settings for resilience tests. Each field is documented in the ``resilience`` configuration section."""
 
     image: str = PYTHON_IMAGE
     drain: timedelta = timedelta(seconds=2)

@@ -1,4 +1,4 @@
-"""The annotation that lets tenants exclude an object from faults on certain days, and the commands that set it.
+"""The annotation that owners use to exclude an object from faults on certain days, and the commands for setting it.
 
 If the annotation lists today's date, any active fault on the object is also stopped.
 """
@@ -26,7 +26,7 @@ _DATE = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
 _NO_WORKLOADS = frozenset({"Namespace", "Node", "PodTemplate", "Service"})
 """The owner kinds that are never treated as a pod's workload when building a ``kubectl annotate`` command.
 
-``Service`` is listed because a Service that owns pods is a Knative Service, which kubectl would mistake for a core one.
+An owner of kind ``Service`` is a Knative Service, but kubectl would look for an ordinary Kubernetes Service.
 """
 
 

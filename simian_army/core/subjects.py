@@ -11,7 +11,7 @@ from simian_army.core.values import Value
 IMAGES, REVISION = "images", "revision"
 """The keys in ``Target.facts`` for a target's images and revision (see ``Subject``).
 
-The platform sets them when it reads the complete object.
+These entries are filled in when the target's full definition is fetched from the platform.
 """
 
 

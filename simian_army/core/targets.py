@@ -26,7 +26,7 @@ HOSTS = "hosts"
 """The key in ``Target.facts`` for the host names through which clients reach a database."""
 
 LABELS_LATER = "labelsLater"
-"""The key in ``Target.facts`` that is set while a target's labels are temporarily unavailable. Its value says why."""
+"""The key in ``Target.facts`` that holds the reason why a target's labels are temporarily unavailable."""
 
 KINDS_OF_GROUPS = {
     "AutoScalingGroup": "asg",
@@ -98,9 +98,9 @@ DAEMONS = "DaemonSet"
 
 
 def selection_group_of(target: Target) -> str:
-    """Return the group that this target belongs to when a monkey selects targets group by group.
+    """Return the key by which this target is grouped during target selection.
 
-    This is normally the target's own group. Nodes, and targets without a group, are grouped by kind and scope.
+    This is normally ``target.group``. Nodes, and targets without a group, are grouped by kind and scope.
     """
     if target.group and target.kind != "node":
         return target.group
@@ -121,7 +121,7 @@ def is_harmed(other: Any) -> bool:
     """Return True if ``other``, an object in the fault's blast radius, is actually disrupted by the fault.
 
     Static pods, finished pods and objects that Simian Army created for a fault never count as disrupted. Most faults
-    leave DaemonSet pods running, so those count only if they are flagged with ``Target.facts[SWEPT]``.
+    leave DaemonSet pods running, so such a pod counts only if the fault flags it as affected (``Target.facts[SWEPT]``).
     """
     facts = other.facts
     stays_as_daemon = is_daemon(other) and facts.get(SWEPT) is not True
@@ -133,7 +133,7 @@ OPT_OUT = "simian-army/opt-out"
 """The label that excludes an object from faults. It also excludes everything that belongs to that object."""
 
 OPTED_IN, OPTED_OUT = "opted-in", "opted-out"
-"""The ``rule`` values that the ledger's FOUND events use to record that a group opted in or out.
+"""When a group opts in or out, the ledger records a FOUND event with one of these values as its ``rule``.
 
 The unique key of such an event starts with the same value, as in ``opted-in/shop/Deployment/web``.
 """
@@ -199,7 +199,7 @@ def resolve(name: str, found: Sequence[Target], finder: str = ALL_MONKEYS) -> Ta
     """Resolve a name typed by a user to one of the ``found`` targets, or to a scope such as a namespace.
 
     - ``web-1``, ``shop/web-1``, ``pod shop/web-1`` or an id resolves to that target.
-    - ``shop/web`` or ``deployment shop/web`` resolves to the first target in that group, sorted by name.
+    - ``shop/web`` or ``deployment shop/web`` resolves to the member of that group whose name sorts first.
     - ``shop`` resolves to the scope.
 
     Raises:
@@ -277,7 +277,7 @@ def _names(target: Target) -> tuple[str, ...]:
 def _with_full_kind(name: str) -> str:
     """Normalise a name such as ``deploy/web`` or ``deployments web`` to ``deployment web``.
 
-    Return an empty string if the name has no prefix that could be a kind.
+    Return an empty string unless the name has the form ``KIND/NAME`` or ``KIND NAME``.
     """
     kind, separator, rest = name.replace(" ", "/", 1).partition("/")
     kind = kind.lower()
@@ -367,7 +367,7 @@ def owners_of(target: Target) -> tuple[str, ...]:
 
 
 def with_owners(target: Target, others: Iterable[Target]) -> Target:
-    """Return a copy of ``target`` whose list of owners to notify also includes the owners of ``others``.
+    """Return a copy of ``target`` with the owners of ``others`` added, so that they are notified too.
 
     ``others`` are the other targets that a fault affects, such as the pods on a drained node.
     """

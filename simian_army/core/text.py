@@ -15,7 +15,7 @@ SHOWN = 60
 """The maximum number of characters shown from untrusted text."""
 
 MAX_LENGTH = 10_000
-"""The maximum length of parsed text, such as a query, selector, cron expression, label or annotation."""
+"""The maximum number of characters in an input such as a query, selector, cron expression, label or annotation."""
 
 MAX_NAME = 253
 """The maximum length of a Kubernetes object's name."""
@@ -140,7 +140,7 @@ def quoted(value: object) -> str:
 
 
 def maybe_quoted(text: str) -> str:
-    """Return the key or value of a label or tag, quoted if it is long or contains anything but simple characters."""
+    """Format the key or value of a label or tag, quoting it if it is long or contains special characters."""
     return text if PLAIN.fullmatch(text) else quoted(text)
 
 
@@ -196,7 +196,7 @@ def limited_texts(texts: dict[str, str]) -> dict[str, str]:
 
 
 def whole_number(text: str) -> int | None:
-    """Parse up to 18 ASCII digits. Return None for any other text, including digits such as ``²``."""
+    """Parse up to 18 ASCII digits. Return None for any other text, including non-ASCII digits such as ``²``."""
     return int(text) if _WHOLE_NUMBER.fullmatch(text) else None
 
 

@@ -195,8 +195,8 @@ class PeriodicTask(Struct):
 def on_stop_signals(handle: Callable[[], None]) -> Mapping[int, Any]:
     """Call ``handle`` on Ctrl-C and SIGTERM. Return the previous handlers by signal.
 
-    ``handle`` runs in a thread to avoid a deadlock: the signal may interrupt the main thread while it holds the lock of
-    the event that ``handle`` sets.
+    ``handle`` runs in a thread to avoid a deadlock: the signal may interrupt the main thread while it holds a lock that
+    ``handle`` needs, such as the one inside a ``threading.Event``.
     """
 
     def handler(*_: object) -> None:

@@ -20,7 +20,7 @@ V = TypeVar("V")
 class Value(Struct, frozen=True):
     """Base class for immutable values, which are declared like frozen dataclasses.
 
-    Each dataclass definition slows startup by as much as a millisecond, while a ``Value`` class costs almost nothing.
+    Dataclasses are avoided because each can add a millisecond to startup, whereas a ``Value`` class is almost free.
     For the same reason, mutable classes derive from ``Struct`` unless they need a dataclass feature.
     """
 
@@ -86,13 +86,13 @@ class _TakesOlderNames(StructMeta):
 
 
 class RenamedValue(PublicValue, metaclass=_TakesOlderNames):
-    """Base class for public values with renamed fields. Plug-ins can still use the older field names."""
+    """Base class for public data types whose fields have been renamed. Plug-ins can still use the older names."""
 
 
 def constructor(of: type[V]) -> type[V]:
-    """Return a fast constructor for the ``RenamedValue`` subclass ``of``.
+    """Return a fast constructor for a subclass of ``RenamedValue``.
 
-    It is four times faster than calling the class, but accepts only the current field names.
+    It is four times faster than calling the class, but does not accept the old names of renamed fields.
     """
     return cast("type[V]", MethodType(StructMeta.__call__, of))
 

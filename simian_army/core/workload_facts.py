@@ -67,7 +67,7 @@ FROM_BUDGETS = frozenset({BUDGETS, BUDGET_STATUS, LIMITS})
 """The keys in ``Target.facts`` whose values are computed from PodDisruptionBudgets."""
 
 HELPFUL = frozenset({AUTOSCALERS, SERVICES})
-"""The keys in ``Target.facts`` that are optional for conformity rules.
+"""The keys in ``Target.facts`` for data that conformity rules use but do not require.
 
 If this data is missing, a rule still detects the problem, but gives less specific advice.
 """
@@ -76,7 +76,7 @@ WORKLOAD_FACTS = HELPFUL.union(SOURCES)
 
 
 class BudgetStatus(Value, rename="camel"):
-    """A PodDisruptionBudget's requirement (``minAvailable`` or ``maxUnavailable``) and its controller's counts.
+    """A PodDisruptionBudget's requirement (``minAvailable`` or ``maxUnavailable``) and the pod counts in its status.
 
     The fields have the same names and meanings as in the Kubernetes API. The counts are None until the controller has
     observed the current spec.
@@ -187,7 +187,7 @@ def budget_status_of(facts: Json) -> list[BudgetStatus] | None:
 
 
 def limits_of(facts: Json) -> Limits | None:
-    """Return the limits on how many of the workload's pods must stay ready."""
+    """Return the constraints, such as PodDisruptionBudgets, that require some of the workload's pods to stay ready."""
     return _read(facts, LIMITS, Limits)
 
 
@@ -255,7 +255,7 @@ class MemberCount(Value):
     def has_room(self, floor: Floor) -> bool:
         """Return True if ``floor`` allows the proposed fault in addition to the active ones.
 
-        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget. Return False if the number of
-        disruptions that it allows is unknown.
+        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget. Return False if its allowed
+        number of disruptions is unknown.
         """
         return floor.room is not None and floor.room >= len(self.still_ready | self.going)

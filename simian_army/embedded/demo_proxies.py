@@ -1,4 +1,4 @@
-"""The proxies of ``simian demo``. They run on an embedded toxiproxy server, and all forward to one service."""
+"""The proxies that ``simian demo`` uses. They run on an embedded toxiproxy server and share one upstream service."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ class Backend:
 
 
 def request_seconds(url: str) -> float:
-    """Return the seconds that one request takes, from opening a new connection to the last byte of the response.
+    """Time one request, in seconds, from opening a new connection to receiving the last byte of the response.
 
     Raises:
         OSError, http.client.HTTPException: there was no response.

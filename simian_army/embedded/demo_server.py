@@ -14,7 +14,8 @@ _RESPONSE = b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\nConnection: close\r\n\r\n[
 class DemoServer:
     """Responds to every request, and stops listening as soon as it is asked to terminate.
 
-    That looks like a graceful shutdown, but in a cluster requests keep arriving for a few seconds after SIGTERM.
+    That looks like a graceful shutdown, but it drops requests, because Kubernetes keeps sending traffic to a pod for a
+    few seconds after SIGTERM.
     """
 
     def __init__(self) -> None:

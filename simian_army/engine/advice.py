@@ -61,7 +61,7 @@ def changes(target: Target, denied: Sequence[Verdict], commands: CommandBuilder)
 
 
 def never(target: Target, commands: CommandBuilder) -> str:
-    """Return the command or setting that opts the target out permanently, along with its group if it has one."""
+    """Return the command or setting that permanently excludes the target and its group, if any, from faults."""
     if target.platform == "toxiproxy":
         return commands.proxy(target.name, allowed=False)
     return commands.label(target, _owner(target), OPT_OUT, "true")
@@ -79,7 +79,7 @@ def has_opted_out(target: Target) -> bool:
 
 
 def nowhere(scope: str, platform: str, commands: CommandBuilder) -> str:
-    """Return the command that opts out a whole namespace; empty on platforms without namespaces."""
+    """Return the command that excludes a whole namespace from faults; empty on platforms without namespaces."""
     if platform != "kubernetes":
         return ""
     namespace = Target(platform, "namespace", scope, scope, "", "", None, {})

@@ -26,7 +26,7 @@ LOOK_BACK = timedelta(days=8)
 """Guards receive at least this much fault history. A guard can define ``looks_back_to`` to request more."""
 
 NAMESPACE = "namespace"
-"""The name of the check that confines a GameDay to its own namespace. Verdicts show it as the guard's name."""
+"""The guard name to report when a GameDay's fault is denied for affecting something outside its namespace."""
 
 
 def check_fault(
@@ -64,8 +64,8 @@ def check_fault(
 def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
     """If the monkey is restricted to one namespace, check that the fault affects nothing outside it.
 
-    The restriction also applies to objects that have opted in. A denial never names objects in other namespaces,
-    because that would reveal them to the users of the monkey's namespace.
+    Objects in other namespaces are off limits even if they have opted in. Their names are left out of the denial, which
+    the users of the monkey's namespace can read.
     """
     namespace, target = entry.only_in, scene.fault.target
     if not namespace:
@@ -86,8 +86,8 @@ def _first_applicable(
 ) -> tuple[Fault, Sequence[Verdict]]:
     """Try ``fault`` and then its fallbacks (``fault.instead``), and pick the first that applies to the target.
 
-    Return the chosen fault and no verdicts. If none applies, return the first fault and a denial that explains why. A
-    fault without fallbacks is returned unchecked.
+    Return ``(chosen_fault, ())`` or, if none applies, ``(first_fault, [denial])``. A fault without fallbacks is
+    returned unchecked.
     """
     proposed = [replace(proposal, target=target, slot=fault.slot, instead=()) for proposal in (fault, *fault.instead)]
     if len(proposed) == 1:
@@ -142,7 +142,7 @@ def scene_of(
 
 
 def history_start(context: CheckContext, now: datetime) -> datetime:
-    """Return how far back the fault history must reach to satisfy every guard."""
+    """Return the start of the period in which the guards need to look for past faults."""
     starts = (options.looks_back_to for options in context.guards.options)
     return min([now - LOOK_BACK, *(start(now) for start in starts if start)])
 
@@ -187,7 +187,7 @@ def _reach_health(entry: ConfiguredMonkey, reach: Sequence[Target]) -> Mapping[s
 def _group_health(entry: ConfiguredMonkey, target: Target) -> Health | None:
     """Return the health of the target's group, or None if the target has no group.
 
-    If the read fails, return an unknown health that makes the guards deny any disruption.
+    If the read fails, the health is reported as unknown, so the guards deny any disruption.
     """
     if not target.group:
         return None

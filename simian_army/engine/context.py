@@ -34,7 +34,7 @@ class FleetContext:
     dry_run: bool = True
 
     def is_dry_run(self, entry: ConfiguredMonkey) -> bool:
-        """Return True if the fleet or this monkey is in a dry run.
+        """Return True if dry-run mode is enabled for the fleet or for this monkey.
 
         If a CLI command has no ``FleetContext`` yet, it uses ``Settings.is_dry_run`` instead.
         """
@@ -86,7 +86,7 @@ class EngineContext(SelectContext, CheckContext, MeasureContext):
 
     A forecast works on a copy that has a simulated clock, ledger and guards.
 
-    - ``sign`` signs the mark that an active fault leaves on its target.
+    - ``sign`` signs a mark (the annotation or tag that records an active fault on its target).
     - ``stop_command`` returns the kubectl command with which a target's owners can stop a fault, given the fault's
       duration and deadline.
     - ``spool`` buffers events while the ledger is unreachable.
@@ -107,7 +107,7 @@ class EngineContext(SelectContext, CheckContext, MeasureContext):
     def leads(self) -> bool:
         """True if this process holds the leader lease.
 
-        It is False, for example, in a CLI dry run while an agent holds the lease. Such a dry run has no effect on later
-        runs.
+        A process without the lease can still perform a dry run, as the CLI does while an agent is the leader. That dry
+        run has no effect on later runs.
         """
         return self.lease.seconds_left() > 0

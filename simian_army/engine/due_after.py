@@ -20,15 +20,16 @@ from simian_army.core.targets import OPTED_IN, OPTED_OUT
 from simian_army.core.values import Value, replace
 
 NAMED = 20
-"""The maximum number of overdue groups that are listed by name in a ledger event."""
+"""The maximum number of names to include when a ledger event lists the workloads that are due for a fault."""
 
 BATCH = 500
 """The maximum number of opt-in and opt-out events that are written to the ledger in one transaction."""
 
 FIRST = 50
-"""The maximum number of faults that a run prioritises because their groups are overdue for a fault.
+"""The maximum number of faults that a run moves to the front of its queue because of the ``due_after`` setting.
 
-Without this limit, overdue groups whose faults are always denied could starve all other groups.
+That setting prioritises groups that have gone too long without a fault. The limit keeps such groups from starving all
+others if their faults are always denied.
 """
 
 
@@ -42,7 +43,7 @@ class Due(Value):
         return max(want, 1) if self.groups else want
 
     def named(self) -> list[str]:
-        """List the due groups for a ledger event: the first ``NAMED`` names, sorted, then a count of the rest."""
+        """Return the sorted group names for a ledger event. Names after the first ``NAMED`` are only counted."""
         names = sorted(self.groups)
         more = len(names) - NAMED
         return [*names[:NAMED], f"{more} more"] if more > 0 else names
@@ -70,7 +71,7 @@ class DueAfter(Value):
 
     A group is due in either of two cases:
 
-    - It has had no fault from any monkey within the ``fleet`` interval.
+    - It has had no fault from any monkey within the fleet-wide interval, ``fleet``.
     - It has had no fault from a particular monkey within that monkey's interval in ``monkeys``.
 
     An interval of None is ignored, and so are faults in clusters other than ``cluster_uid``.
@@ -83,11 +84,11 @@ class DueAfter(Value):
     cluster_uid: str = ""
 
     def ever(self, entry: str) -> bool:
-        """Return True if a ``due_after`` interval applies to this monkey."""
+        """Return True if ``due_after`` is configured for the monkey named ``entry`` or for the whole fleet."""
         return self.fleet is not None or self.monkeys.get(entry) is not None
 
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
-        """Return the candidates' groups that have gone too long without a fault.
+        """Return the groups that have gone too long without a fault and have a target in ``candidates``.
 
         Two ``due_after`` intervals are checked: the fleet-wide one, and the one for the monkey named ``entry``.
 
@@ -122,8 +123,8 @@ class DueAfter(Value):
 class _LastEvent(Value):
     """A group's latest opt-in or opt-out event.
 
-    ``since`` is when the group opted in, or None if it opted out. ``entry`` is the monkey that noticed the change, and
-    ``seq`` is the event's row in the ledger.
+    ``since`` is when the group opted in, or None if it opted out. ``entry`` names the monkey that noticed the change,
+    and ``seq`` is the event's row in the ledger.
     """
 
     since: datetime | None
@@ -209,9 +210,9 @@ def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:
-    """Number the faults proposed for each group 0, 1, 2 and so on, so that the groups can take turns.
+    """Assign each proposed fault to a round, so that groups take turns. A group's first fault is in round 0.
 
-    The result maps an index in ``proposals`` to that number. Only the groups in ``groups`` are included.
+    The result maps an index in ``proposals`` to its round. Only the groups in ``groups`` are included.
     """
     seen: Counter[str] = Counter()
     rounds: dict[int, int] = {}

@@ -90,7 +90,7 @@ def has_opted_in(
 ) -> bool:
     """Return True if ``other``, such as a pod that calls the fault's target, has also opted in to this fault.
 
-    This runs the ``opt-in`` guard as if ``other`` were the target of ``held``.
+    This runs the ``opt-in`` guard as if ``other`` were the fault's target.
     """
     entry = context.monkeys.get(held.run.entry) or entry_of_step(held.run.entry, held.fault.kind)
     guards = [guard for guard in context.guards if guard.name == "opt-in"]
@@ -137,9 +137,10 @@ def consent_objection(context: CheckContext, entry: ConfiguredMonkey, fault: Fau
 
 
 def check_consent(open_fault: OpenFault, objection: Callable[[HeldFault], Reason]) -> Reason:
-    """Call ``objection`` to recheck an active fault. Return why it must end, or an empty reason if it may continue.
+    """Recheck an active fault. Return the reason why it must end, or ``NO_REASON`` if it may continue.
 
-    If the call raises a ``SimianError``, the fault continues until the next check. Any other exception ends the fault.
+    The ``objection`` callback performs the check. If it raises a ``SimianError``, the fault continues until the next
+    check. Any other exception ends the fault.
     """
     try:
         reason = objection(open_fault.held)
@@ -157,8 +158,8 @@ def check_consent(open_fault: OpenFault, objection: Callable[[HeldFault], Reason
 class ConsentCheck(Struct):
     """Rechecks that each active fault is still allowed, for example that its target has not opted out.
 
-    While a fault is allowed, its kind's ``confirm`` method is called as a heartbeat. ``lock`` protects the state of the
-    active faults.
+    After each successful check, the fault's plug-in receives a heartbeat through its ``confirm`` method. ``lock``
+    protects the state of the active faults.
     """
 
     context: CheckContext

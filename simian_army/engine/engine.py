@@ -138,7 +138,7 @@ class Engine(Value):
         run: Run,
         on_warnings: ShowWarnings = lambda _target, _warnings: None,
     ) -> Outcome:
-        """Run a monkey once, like ``fire``, but on candidate targets that the caller has just found and screened."""
+        """Run a monkey once, like ``fire``, using targets that were just listed and checked for eligibility."""
         context, run = self.context, replace(run, digest=found.digest)
         selection = select_targets(context, entry, run, found.candidates)
         if entry.announced:
@@ -180,7 +180,7 @@ class Engine(Value):
         return new_run(self.context, entry, at)
 
     def check(self, entry: ConfiguredMonkey, neighbours: Neighbours, fault: Fault) -> CheckedFault:
-        """Check a fault with every guard, and prepare it if they allow it."""
+        """Run the safety guards on a fault and, if they all allow it, prepare it for injection."""
         return prepare_fault(self.context, entry, check_fault(self.context, entry, fault, neighbours))
 
     def _act(self, entry: ConfiguredMonkey, run: Run, checked: CheckedFault, check: Check) -> CheckedFault:

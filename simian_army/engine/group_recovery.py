@@ -65,7 +65,7 @@ class PendingResult(Struct):
     - ``groups``: the groups in the blast radius that must also recover. ``recovered``: their recovery times in seconds.
     - ``next_check``: when to check the groups again. ``checked``: True once they have been checked.
     - ``cluster``: the uid of the target's Kubernetes cluster, if known.
-    - ``inconclusive``: the reason that a recovery would prove nothing (the fault had no effect or ended early), if any.
+    - ``inconclusive``: set if the fault had no effect or ended early; explains why recovery would prove nothing.
     """
 
     run: Run
@@ -102,9 +102,9 @@ class PendingResult(Struct):
 class GroupRecoveryCheck(Struct):
     """Decides each fault's outcome by polling the affected groups until they recover or ``recovery_limit`` expires.
 
-    The fault fails unless the groups are known to have recovered in time. If a group's desired size is unknown, the
-    fault is inconclusive instead. Some targets, such as nodes, have no health to check; a reverted fault on such a
-    target passes as soon as the groups that the fault affected have recovered.
+    The outcome is a failure unless the groups are known to have recovered in time. If a group's desired size is
+    unknown, the outcome is inconclusive instead. Some targets, such as nodes, have no health to check; a reverted fault
+    on such a target passes as soon as the groups that the fault affected have recovered.
 
     - ``write``: writes events to the ledger.
     - ``is_reverting``: returns True while reverts are running. Reverts take priority over health checks.
@@ -176,8 +176,8 @@ class GroupRecoveryCheck(Struct):
     def pending(self, run: str = "") -> int:
         """Return how many results are still outstanding, for one ``run`` or by default for all runs.
 
-        This is the number of ended faults without an outcome, plus the number of runs whose steady-state probes have
-        not reached a verdict.
+        This is the number of faults that have ended but have no outcome yet, plus the number of runs whose steady-state
+        probes have not reached a verdict.
         """
         return self.unjudged(run) + self.measurements.pending(run)
 
@@ -205,7 +205,7 @@ class GroupRecoveryCheck(Struct):
             return True
 
     def check(self) -> None:
-        """Run the health checks that are due, and record the outcome of each fault that can now be decided.
+        """Run the health checks that are due, and record any fault outcomes that are now known.
 
         Reverts take priority, so this method stops early if any are in progress.
         """
@@ -228,7 +228,7 @@ class GroupRecoveryCheck(Struct):
         """Record any postponed fault outcomes that are now ready.
 
         An outcome is postponed until the affected pods have been listed or have terminated, or until ``close`` is
-        called. If the run's steady-state probes have not finished, it is recorded only when they do.
+        called. In either case, the outcome is not recorded until the run's steady-state probes have finished.
         """
         with self._lock:
             waiting = dict(self._waiting)
@@ -238,11 +238,11 @@ class GroupRecoveryCheck(Struct):
             self._waiting = {key: event for key, event in self._waiting.items() if key not in over}
 
     def close(self) -> None:
-        """Stop checking for recovery. Any undecided outcomes are left for the next Simian Army process to decide."""
+        """Stop checking for recovery. The next Simian Army process takes over any unfinished checks."""
         self._closed = True
 
     def _known(self, results: Sequence[AuditEvent]) -> list[AuditEvent]:
-        """Return those JUDGED events in ``results`` that are ready to be written to the ledger.
+        """Return the fault outcomes (JUDGED events) that can be written to the ledger now.
 
         The others are postponed until the affected pods have been observed and the steady-state probes have finished.
         """
@@ -278,7 +278,7 @@ class GroupRecoveryCheck(Struct):
         return {pending.key: event for pending in faults if (event := self._judge(pending, health, reach))}
 
     def _reach_health(self, faults: Sequence[PendingResult]) -> Mapping[str, Health]:
-        """Return the health of the groups in the blast radius that have not recovered yet."""
+        """Return the health of each group that these faults affected indirectly and that has not yet recovered."""
         missing = sorted({name for pending in faults for name in pending.missing})
         try:
             return self.groups_health(faults[0].target.platform, missing) if missing else {}
@@ -355,7 +355,7 @@ class GroupRecoveryCheck(Struct):
 
 
 class ResultWriter(Value):
-    """Creates the JUDGED events, which record outcomes. The ledger stores only the first JUDGED event of each fault."""
+    """Builds the ledger event (JUDGED) that records a fault's outcome. Only the first one per fault is stored."""
 
     event_factory: EventFactory
 
@@ -371,7 +371,10 @@ class ResultWriter(Value):
         return self.note(pending, BAD, Reason(code, text), more=result)
 
     def clean(self, pending: PendingResult, health: Health, passed: float) -> AuditEvent:
-        """Build the JUDGED event for a fault whose affected groups recovered in time, after ``passed`` seconds."""
+        """Build the JUDGED event for a fault whose affected groups recovered in time.
+
+        ``passed`` is the recovery time in seconds. The outcome is a pass unless ``pending.inconclusive`` is set.
+        """
         if pending.inconclusive:
             outcome = BAD if pending.inconclusive.code in HARM else INCONCLUSIVE
             return self.note(pending, outcome, pending.inconclusive, passed if health.whole else None)

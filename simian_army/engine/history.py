@@ -34,8 +34,8 @@ DAY = timedelta(days=1)
 def add_history(context: CheckContext, entry: ConfiguredMonkey, targets: Sequence[Target]) -> list[Target]:
     """Return the targets with data from the ledger added to ``Target.facts``.
 
-    The monkey's selectors determine what is added: each target's latest resilience test if they request ``LAST_TEST``,
-    or else its past faults if they request ``HISTORY``.
+    If the monkey's selectors request ``LAST_TEST``, add each target's latest resilience test. Otherwise, if they
+    request ``HISTORY``, add each target's past faults.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -76,7 +76,7 @@ def _with_last_tests(context: CheckContext, workloads: Sequence[Target]) -> list
 def read_faults(
     ledger: Ledger, now: datetime, *, embedded: bool, ignored: Container[str] = ()
 ) -> Mapping[str, Sequence[PastFault]]:
-    """Return the faults of the last ``HISTORY_DAYS`` by group, newest first.
+    """Return each group's faults from the last ``HISTORY_DAYS`` days, newest first.
 
     ``embedded`` selects either the faults on simulated platforms, such as the demo's, or those on real platforms. The
     two are never mixed, because a simulation proves nothing about a real system. ``ignored`` holds the ids of the runs

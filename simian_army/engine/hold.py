@@ -161,7 +161,7 @@ class FaultHolder:
 
     @contextmanager
     def revert_if_unknown(self, held: HeldFault) -> Iterator[None]:
-        """Wrap an injection, and revert the fault immediately if an error leaves its result unknown."""
+        """Wrap an injection. If it fails and may have changed the target, revert the fault immediately."""
         if held.fault.kind != TEST_POD:
             self.pods.expect(held, self.context.clock.now())
         try:
@@ -190,7 +190,7 @@ class FaultHolder:
             self._read_pods(held)
 
     def expect_effect(self, held: HeldFault) -> None:
-        """Provisionally set a reversible fault's outcome to inconclusive, in case it ends before its effect is seen."""
+        """Treat a reversible fault as inconclusive until its effect has been observed."""
         with self._lock:
             if (open_fault := self._open.get(held.key)) and self._is_reversible(held):
                 open_fault.inconclusive = Reason(Code.EFFECT_UNSEEN, "the fault ended before its effect was observed")
@@ -228,7 +228,10 @@ class FaultHolder:
     # For commands, recovery and the agent
 
     def open(self, run: str = "") -> list[HeldFault]:
-        """Return the active faults of ``run`` (default: all runs), including irreversible faults awaiting recovery."""
+        """Return the active faults of ``run``, or of all runs by default.
+
+        An irreversible fault, such as an eviction, is included while its workload is still recovering.
+        """
         with self._lock:
             return [open_fault.held for open_fault in self._open.values() if run in ("", open_fault.held.run.id)]
 
@@ -255,7 +258,7 @@ class FaultHolder:
             return len(self.held(run)) > len(self.elsewhere(run))
 
     def end(self, run: str, reason: Reason | str, target: str = "") -> int:
-        """Request that a run's faults be reverted now, and return how many faults that affects.
+        """Request an immediate revert of a run's faults, and return the number of faults to be reverted.
 
         An empty ``run`` means all runs. If a ``target`` id is given, only the fault on that target is reverted. Without
         a ``target``, the whole run is stopped and injects no more faults. ``reason`` may be a plain string, such as an
@@ -284,7 +287,7 @@ class FaultHolder:
         self.pods.forget(held)
 
     def stop(self, grace: float, reason: str = "this process was stopped") -> list[HeldFault]:
-        """Revert all reversible faults within ``grace`` seconds, stop the threads, and return any unreverted faults."""
+        """Revert active faults, waiting up to ``grace`` seconds, then stop the threads. Return any faults left over."""
         with self._lock:
             self._stop_reason = Reason(Code.SHUTDOWN, reason)  # for injections that are still in progress
             self.end("", self._stop_reason)
@@ -408,7 +411,7 @@ class FaultHolder:
             self._run("pods", read)
 
     def _write(self, *events: AuditEvent) -> None:
-        """Write events to the ledger. Events that record a fault's outcome also get a report on the affected pods."""
+        """Write events to the ledger, adding a report on the affected pods to those that record a fault's outcome."""
         self._outbox.write(*map(self.pods.with_report, events))
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:

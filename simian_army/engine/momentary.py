@@ -43,7 +43,7 @@ def end_of_momentary(
 
 
 def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: str) -> FaultUpdate:
-    """Return the update that ends a momentary fault and records how long its group took to recover.
+    """Return the update that ends a momentary fault, such as a pod kill, and records its group's recovery time.
 
     If the recovery cannot be confirmed, for example because the group was deleted, the outcome is inconclusive.
     """
@@ -61,7 +61,7 @@ def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: 
 def _follow(
     context: CheckContext, open_fault: OpenFault, health: Callable[[Target], Health], write: Callable[..., None]
 ) -> FaultUpdate | None:
-    """Check once whether a slow, irreversible fault has taken effect and its group has recovered.
+    """Check once whether a slow-acting, irreversible fault has taken effect and the target's workload has recovered.
 
     If the result of the injection was unknown, observing the effect confirms that the injection succeeded.
     """
@@ -124,8 +124,8 @@ def _is_recorded(context: CheckContext, held: HeldFault, phase: Phase) -> bool:
 def _effect_under_way(context: CheckContext, open_fault: OpenFault) -> str:
     """Describe a change to the target that is still in progress, such as an ECS task that is still stopping.
 
-    Return an empty string if the change is complete, or if the fault is already inconclusive, for example because it
-    had no effect.
+    Return an empty string if the change is complete, or if the outcome is already known to be inconclusive, for example
+    because the fault had no effect.
     """
     if open_fault.inconclusive:
         return ""

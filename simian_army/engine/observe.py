@@ -30,9 +30,9 @@ LONGEST_SHUTDOWN = 60.0
 
 
 MAX_EFFECT_CHECKS = 10.0
-"""The rate limit for checking that faults are still in effect, in checks per second across all active faults.
+"""The maximum number of checks per second, across all active faults, to confirm that they are still in effect.
 
-Within this limit, a fault's effect is checked every time its target's opt-in is rechecked.
+If this limit allows, a fault is checked whenever the agent verifies that its target is still opted in.
 """
 
 

@@ -15,7 +15,7 @@ from simian_army.core.payloads import EventData
 from simian_army.core.values import replace
 
 MAX_WAIT = 0.5
-"""Seconds that a caller waits for another thread's write. After that, its events are buffered for later."""
+"""Seconds to wait while another thread writes to the ledger. On timeout, new events stay buffered for later."""
 
 RETRY_EVERY = 0.5
 """Seconds between attempts to write buffered events."""
@@ -145,7 +145,7 @@ class LedgerRetries(Struct):
     _writing: bool = False
 
     def start(self, now: float) -> bool:
-        """Claim the next write attempt. Return False if it is not due yet, or if another attempt is still running.
+        """Return True if it is time to retry writing to the ledger, and no other retry is running.
 
         If this returns True, the caller must call ``write_waiting``.
         """

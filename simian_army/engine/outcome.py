@@ -22,7 +22,7 @@ DRY_RUN = "dry-run"
 """The name of the check that denies faults in a dry run. It is reported like a guard, and runs after all guards."""
 
 NAMED = 20
-"""The maximum number of reasons that a summary lists. The rest are counted together."""
+"""The maximum number of denial reasons to list in a run summary. The rest are grouped under "other reasons"."""
 
 
 class CheckedFault(Value):
@@ -66,7 +66,7 @@ def denial(guard: str, reason: str, *, final: bool = False) -> Verdict:
 
 
 class Candidates(Value):
-    """The targets that a monkey found, showing which are eligible for a fault and why the others are not.
+    """The result of a monkey's search: the targets found, the eligible ones, and why the rest were excluded.
 
     - ``spared``: the number of denied targets, keyed by ``(guard, reason)``.
     - ``around``: all of the monkey's targets, if the run is restricted to one target or group; otherwise empty. This
@@ -140,7 +140,7 @@ class Neighbours(Value):
 class Outcome(Value):
     """The result of one run of a monkey.
 
-    - ``want``: the maximum number of faults that the run could inject.
+    - ``want``: the maximum number of faults that the run was allowed to inject.
     - ``error``: the reason why the run ended early, if it did.
     - ``reports``: True if the monkey is read-only, and only reports findings.
     - ``gaps``: the namespaces, regions or servers that could not be read.
@@ -177,7 +177,7 @@ class Outcome(Value):
         return [checked_fault for checked_fault in self.checked_faults if not checked_fault.taken]
 
     def summary(self) -> SummaryData:
-        """Summarise the run for display and for the ledger: its counts, and why faults were denied."""
+        """Summarise the run for display and for the ledger, with target counts and the reasons for any denials."""
         guards = Counter(denial.guard for checked_fault in self.denied for denial in denials(checked_fault.verdicts))
         return SummaryData(
             found=len(self.candidates.found),

@@ -20,7 +20,7 @@ _NOT_OBSERVED = ("Unknown", "ContainerStatusUnknown")
 
 
 class Restart(Value):
-    """One or more exits of a container, whether or not the kubelet has restarted it yet.
+    """A record that a container has exited one or more times. The kubelet may not have restarted it yet.
 
     ``count`` is the number of exits, and ``termination`` describes how the container last exited. ``is_updated`` is
     True if the pod's spec was changed, in which case the restart does not indicate a failure.
@@ -219,8 +219,8 @@ def _new(pod: PodState, now: datetime) -> PodHistory:
 def _listed(pod: PodState, now: datetime) -> PodHistory:
     """Reconstruct a pod's recent history from the timestamps in its status.
 
-    Pods are first listed after the injection, so that the listing does not delay it. The timestamps reveal any crash
-    between the injection and that first listing.
+    To avoid delaying the fault, pods are not listed until after it is injected. The timestamps reveal any crash in the
+    meantime.
     """
     long_ago = now - STABLE_AFTER / 2  # for times in the future, which only mean that our clock is behind
     restarts = list[Restart]()

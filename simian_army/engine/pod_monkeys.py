@@ -1,4 +1,4 @@
-"""Work out from a workload's manifest which faults its pods may receive, without listing thousands of pods."""
+"""Use a workload's manifest to determine which faults its pods may receive. This avoids listing thousands of pods."""
 
 from __future__ import annotations
 
@@ -62,9 +62,9 @@ def pod_of(workload: Target) -> Target:
 
 
 def is_opted_in(context: CheckContext, pod: Target) -> bool:
-    """Return True if a pod has opted in to faults in general.
+    """Return True if the pod has opted in to faults.
 
-    This is tested by checking whether the opt-in guard would let a ``chaos`` monkey evict the pod.
+    An opt-in can depend on the monkey and the fault, so this checks the default: an eviction by a ``chaos`` monkey.
     """
     scene = Scene(context.clock.now(), context.fleet, DEFAULT_USE, "", Fault(DEFAULT_FAULT, pod))
     return any(ask_guard(guard, scene).allowed for guard in context.guards if guard.name == OPT_IN)

@@ -45,7 +45,7 @@ class WatchedFault(Struct):
 
     - ``groups``: the affected workloads. ``callers``: the workloads that call them; None until those have been found.
     - ``stopped``: the pods (by uid) and workloads whose containers the fault is meant to stop.
-    - ``removable``: the pods that the fault is expected to take down, and so may evict.
+    - ``removable``: the pods that the fault is expected to take down. Only these can count as evicted by the fault.
     - ``reading``: locked while a thread reads pods for this fault.
     - ``judged``: when the fault's outcome was first known. ``finished``: when the outcome was recorded.
     """
@@ -108,7 +108,7 @@ class WatchedFault(Struct):
 
 
 class PodWatch(Struct):
-    """Watches the pods that faults affect. All reads run in the background, so no injection or revert waits for them.
+    """Watches the pods affected by faults. Pods are read in the background, so no injection or revert is delayed.
 
     - ``sources``: the objects that read pods, by platform.
     - ``has_opted_in``: returns whether a pod has opted in to a fault.
@@ -148,7 +148,7 @@ class PodWatch(Struct):
             watched.is_injected, watched.is_taken_over = True, watched.is_taken_over or is_new
 
     def due_reads(self, held: HeldFault | None = None) -> list[Callable[[], None]]:
-        """Return callbacks that fetch the pod data that is needed next, for ``held`` or by default for all faults.
+        """Return a callback for each pending read of pod data. If ``held`` is given, include only that fault's reads.
 
         This method never blocks. The caller must run every callback, because each one holds a lock until it has run.
         """
@@ -161,8 +161,8 @@ class PodWatch(Struct):
     def start_check(self) -> bool:
         """Return True if it is time to check the watched pods for crashes. This method never blocks.
 
-        A check is due if a pod has restarted since the last one and no other check is running. If the result is True, a
-        lock has been acquired, and the caller must call ``check`` to release it.
+        A check is due if a pod has restarted since the previous check and no check is running. Before returning True,
+        this method acquires a lock, which the caller must release by calling ``check``.
         """
         due = any(watched.has_new_restarts() for watched in list(self._faults.values()))
         return due and self._checking.acquire(blocking=False)

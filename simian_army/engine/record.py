@@ -1,4 +1,4 @@
-"""Record in the ledger what a run selected, which faults were denied, and which are about to be injected.
+"""Write a run's decisions to the ledger: the selected targets, the denied faults and the faults to inject.
 
 This is step 6 of a monkey's run.
 """
@@ -97,7 +97,8 @@ def recheck_limits(
 ) -> Sequence[Verdict]:
     """Rerun the guards whose verdict may have changed since the first check.
 
-    ``recent`` and ``halt`` are the recent faults and the current halt, as read within the ledger transaction.
+    ``recent`` and ``halt`` are the recent faults and the current halt, read from the ledger in the transaction that
+    records the new fault.
     """
     scene = checked.scene
     if scene is None:

@@ -85,7 +85,8 @@ class ResilienceRun(Struct):
 class ResilienceRuns(Struct):
     """Runs resilience tests in the background, with one thread for each test pod.
 
-    When the tests finish, the ``end`` callback (``FaultHolder.end``) is called to end the fault and delete the pod.
+    Each test pod is managed as a fault. When its tests finish, the ``end`` callback (``FaultHolder.end``) ends that
+    fault, which deletes the pod.
     """
 
     context: EngineContext
@@ -102,7 +103,7 @@ class ResilienceRuns(Struct):
     def results(self, updates: Sequence[FaultUpdate]) -> list[AuditEvent]:
         """Return the ledger events with the final test results for the faults in ``updates``.
 
-        This is called once their test pods have been deleted, or the deletion has failed.
+        Call this after trying to delete the test pods, whether or not the deletion succeeded.
         """
         runs = (self._runs.pop(open_fault.held.key, None) for open_fault, _, _ in updates)
         return [event for run in runs if run for event in run.final_events()]

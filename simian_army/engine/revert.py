@@ -85,9 +85,9 @@ class OpenFault(Struct):
             self.end_reason = reason
 
     def note_effect(self, evidence: Evidence) -> None:
-        """Record an observation of the fault's effect.
+        """Record the result of checking whether the fault is in effect.
 
-        The fault ends if another user or controller has undone it, or if its effect never appears.
+        End the fault if another user or controller has undone it, or if repeated checks have found no effect.
         """
         if evidence.holds:
             self.effect_seen, self.inconclusive = True, NO_REASON
@@ -212,7 +212,10 @@ def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
 
 
 def update_of(open_fault: OpenFault, evidence: Evidence, now: float) -> FaultUpdate | None:
-    """Return the update to record after a revert attempt, if any. After a failure, schedule the next attempt."""
+    """Process the result of a revert attempt, and schedule a retry if it failed.
+
+    Return the update to write to the ledger, or None if there is nothing to record.
+    """
     open_fault.elsewhere = evidence.detail if evidence.code == Code.WRONG_PLACE else ""
     if evidence.code == Code.LOST_MARK and open_fault.end_reason.code is Code.BY_WATCHDOG:
         # The watchdog removed the mark when it reverted the fault, so the same change made since then is deliberate.

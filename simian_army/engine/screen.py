@@ -46,7 +46,7 @@ def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequen
 
 
 def early_guards(context: CheckContext, entry: ConfiguredMonkey) -> Callable[[Fault], Verdict | None]:
-    """Return a function that checks a fault with the early guards, which need only the target.
+    """Return a function that pre-screens a fault, using only the guards that need no data beyond the target.
 
     The function returns the first denial, or None if all of these guards allow the fault.
     """

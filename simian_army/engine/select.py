@@ -48,7 +48,7 @@ def run_id(context: SelectContext, name: str, at: datetime) -> str:
 
 
 def random_of(run: Run, purpose: str = "") -> Random:
-    """Return a run's random generator, which is determined by the seed, the monkey, the run's time and ``purpose``."""
+    """Return a reproducible random number generator for this run. Each ``purpose`` gets its own sequence."""
     suffix = f"/{purpose}" if purpose else ""
     return Random(f"{run.seed}/{run.entry}/{run.at.isoformat()}{suffix}")  # noqa: S311 - replayable, not secret
 
@@ -105,7 +105,7 @@ def only_announced(
 ) -> Selection:
     """Restrict the selection to the targets whose owners were notified of this run in advance.
 
-    The number of faults to inject is not recalculated, so it is still based on all targets, as in the announcement.
+    The number of faults to inject is left unchanged, so that it matches the announcement, which considered all targets.
     """
 
     def announced_only(proposals: Iterable[Fault | Finding]) -> Iterator[Fault | Finding]:
@@ -120,7 +120,7 @@ def only_announced(
 
 
 def select_by_rules(entry: ConfiguredMonkey, run: Run, candidates: Candidates, rules: RunRules) -> Selection:
-    """Select from all eligible targets together, or from each group if the monkey has a per-group frequency."""
+    """Select a run's targets: group by group if fault frequency is set per group, or else from a single pool."""
     # A paced monkey returns a pace even for an empty group, which avoids a slow check of up to 10,000 groups here.
     if not candidates.eligible or pace_of(entry, ()) is None:
         return _select_among_all(entry, run, candidates, rules)
@@ -157,7 +157,7 @@ class SelectedFaults:
         self._is_final = final
 
     def __iter__(self) -> Iterator[Fault]:
-        """Yield faults until each group's limit, or the limit of the whole selection, is reached."""
+        """Yield faults group by group, up to each group's limit, and stop once the run's overall limit is reached."""
         for group in self._selection.groups:
             if (self._allowed or self._denied) and self._is_finished(self._selection.want):
                 return
@@ -199,7 +199,7 @@ def _select_among_all(entry: ConfiguredMonkey, run: Run, candidates: Candidates,
 
 
 def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, rules: RunRules) -> Selection:
-    """Select faults separately for each group that is due for one in this run, and skip the other groups.
+    """Decide which groups are due for a fault in this run, and select faults for each of them separately.
 
     The selected groups are put in random order.
     """

@@ -19,7 +19,7 @@ from simian_army.results.resilience import OpenWeakness, patch_command, read_tes
 def find_weaknesses(
     context: CheckContext, platforms: Mapping[str, Platform], exemptions: Sequence[Json]
 ) -> list[Finding]:
-    """Return a finding for each unresolved weakness that a resilience test found. Deleted workloads are skipped.
+    """Return the unresolved weaknesses from resilience tests as findings. Deleted workloads are skipped.
 
     Raises:
         LedgerError, PlatformError: the ledger or the workloads cannot be read.

@@ -64,7 +64,7 @@ def offers(day: GameDayProgress) -> list[Offer]:
 
 
 def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequest) -> Order:
-    """Validate a command and record it in the ledger. The game day's leader acts on it within a second.
+    """Validate a command and record it in the ledger. The process running the game day acts on it within a second.
 
     Any command other than pause or stop is refused if the game day's state has changed since the sender last saw it.
 

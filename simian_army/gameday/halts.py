@@ -19,7 +19,7 @@ from simian_army.results.game_days import HALTED
 class HaltHistory(Struct):
     """Tracks the halts (emergency stops) recorded in the ledger. Call ``update`` to read new ones.
 
-    - ``_in_force``: the active halts, keyed by where each was set and the scope that it covers.
+    - ``_in_force``: the active halts, keyed by ``(source, scope)``.
     - ``_latest``: the most recent halt of the whole fleet, as ``(ledger row, halt)``.
     - ``_read``: the last ledger row that was read.
     """

@@ -87,11 +87,11 @@ class DayLeader(Value):
     ) -> Result:
         """Run a game day to completion, or resume one that a crash interrupted. May be called from any thread.
 
-        Setting the ``stop`` event ends the game day, as Ctrl-C does. A stop command also sets the event, so each game
-        day needs its own.
+        Setting the ``stop`` event ends the game day, as Ctrl-C does. Do not share this event between game days, because
+        a stop command also sets it.
 
         Raises:
-            AlreadyLed: another process is leading the game day, or has taken it over.
+            AlreadyLed: another process is running the game day, or has taken it over.
             SimianError: the game day could not start or continue. If it had already started (``options.on_begin`` was
                 called), it is left unfinished, as after a crash.
         """
@@ -125,7 +125,7 @@ class DayLeader(Value):
         return with_left(result, dependencies.not_reverted())
 
     def give_up(self, day_id: str, executor: Callable[[GameDayLog], StepExecutor], why: str) -> None:
-        """Revert all faults of a game day whose leader process has died, and record its end.
+        """Abandon a game day whose process has died: revert all its faults, and record that the game day has ended.
 
         Raises:
             AlreadyLed: the game day has ended, or another process has just resumed it.
@@ -159,8 +159,8 @@ def _only_leader(
     blocks another run.
 
     Raises:
-        AlreadyLed: another process is leading the game day.
-        UsageError: it is unknown whether another process is leading the game day.
+        AlreadyLed: another process is running the game day.
+        UsageError: it is unknown whether another process is running the game day.
     """
     clock = log.event_factory.clock
     name = f"day-{sha256(plan.digest.encode()).hexdigest()[:16]}" + (f"-{secrets.token_hex(4)}" if log.dry_run else "")

@@ -29,9 +29,9 @@ RENEW_EVERY, LOCK_LASTS = 2.0, 30.0
 class DayLocks(Value):
     """Locks that show whether the process running a game day is still alive.
 
-    Each lock uses a file next to the ledger's ``file``. If the process dies, the lock is released but the file remains.
-    If the ledger is on a database server, ``on_server`` provides a second lock of the same name there, so that other
-    machines can see it.
+    Each lock is a file in the same directory as ``file``. If the process dies, the lock is released but the file
+    remains. If the ledger is on a database server, ``on_server`` provides a second lock of the same name there, so that
+    other machines can see it.
     """
 
     file: Path
@@ -64,7 +64,7 @@ class DayLocks(Value):
             yield DayStartData(lock=name, is_lock_shared=is_shared) if is_ours else None
 
     def remove(self, name: str) -> None:
-        """Delete a lock's file. Call this while holding the lock, and only if no unfinished game day uses it."""
+        """Delete a lock file. The caller must hold the lock and ensure that no unfinished game day needs it."""
         with suppress(OSError):
             self._file_lock(name).path.unlink()
 

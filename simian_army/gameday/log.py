@@ -133,7 +133,7 @@ class GameDayLog(Value):
     def start(self, plan: GameDayPlan, first: int = 1, lock: DayStartData | None = None) -> GameDayProgress:
         """Record that a game day is starting at step ``first``.
 
-        ``lock`` identifies this process's lock, which other processes check to see whether the leader is still alive.
+        ``lock`` identifies the lock that this process holds. Other processes check it to see whether this one is alive.
 
         Raises:
             AlreadyLed: another process has just started the game day.
@@ -182,7 +182,7 @@ class GameDayLog(Value):
         """Record that a step is about to start. ``run`` is its run ID, if known.
 
         Raises:
-            NewOrder: the ledger has a command that ``day`` does not include yet.
+            NewOrder: a new command for the game day has arrived since ``day`` was read from the ledger.
         """
 
         def start(now: GameDayProgress) -> GameDayData:
@@ -217,7 +217,7 @@ class GameDayLog(Value):
         self._write(day, ended)
 
     def record_wait(self, day: GameDayProgress, what: str, why: str, until: datetime, code: Code = Code.OTHER) -> None:
-        """Record that the game day is waiting before its next step, unless a newer command has arrived."""
+        """Record a wait before the game day's next step, unless a command has arrived since ``day`` was read."""
 
         def wait(now: GameDayProgress) -> GameDayData:
             self.check_leader(now)

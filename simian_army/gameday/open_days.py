@@ -14,7 +14,7 @@ from simian_army.gameday.locks import DayLocks
 from simian_army.gameday.progress import FOR_TIME, GameDayProgress, read_progress
 
 LONGEST = timedelta(days=7)
-"""A game day that has written no event for this long is considered over."""
+"""A game day is considered over if its latest event is this old."""
 
 RECENT = timedelta(days=1)
 """How long an interrupted game day stays listed."""
@@ -89,7 +89,7 @@ def resume_command(day: GameDayProgress) -> str:
 
 
 def how_to_resume(day: GameDayProgress) -> str:
-    """Return a message suffix with the resume command, or an empty string if there is none."""
+    """Return a hint on how to resume the game day, to append to a message; empty if no command can resume it."""
     command = resume_command(day)
     return command and f"; run `{command}` to resume it"
 

@@ -1,4 +1,4 @@
-"""Derive a game day's progress from its ledger events: the leader's records and the commands that users sent.
+"""Derive a game day's progress by replaying its ledger events, which include the commands that users sent.
 
 Commands take effect as the events are replayed, so every process sees the same state, and a crash loses no command.
 """
@@ -38,7 +38,7 @@ PAUSE, GO_ON, SKIP, REPEAT, STOP = ORDERS = ("pause", "go-on", "skip", "repeat",
 """The commands that a game day accepts."""
 
 FOR_TIME, FOR_PERSON, FOR_RESUME = "pause", "person", "halt"
-"""The reasons to wait between steps: for a pause to end, for a command, or for a halt to be lifted."""
+"""Between steps, a game day may wait for the end of a pause, a user's command, or the end of a halt."""
 
 
 class Waiting(Value):
@@ -226,7 +226,7 @@ def order_text(order: Order) -> str:
 
 
 def state_of(stored: object) -> str:
-    """Convert a step or game day state from the ledger to its current name, since older versions used other names."""
+    """Return the current name for the stored state of a step or game day. Older versions stored different names."""
     return STATES.get(str(stored), str(stored))
 
 
@@ -305,9 +305,9 @@ def _end_step(day: GameDayProgress, event: AuditEvent) -> None:
 
 
 def _keep_pass(day: GameDayProgress, number: int) -> bool:
-    """Make a step's last passing attempt its current result again, and return whether anything changed.
+    """Restore the result of a step's last successful attempt, and return whether anything changed.
 
-    If a step passed and a user repeated it, the pass still counts when the rerun ends without a result.
+    This is needed when a user repeats a step that has passed, and the new attempt ends without a result.
     """
     step = day.step(number)
     passed = next((each for each in reversed(step.other_tries) if each.state == DONE), None)

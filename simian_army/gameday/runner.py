@@ -48,7 +48,7 @@ class GameDayRunner(Struct):
         self.steps.log.end(self.steps.day, "given up", f"{why}; {not_reverted(left)}" if left else why)
 
     def _earlier_failure(self) -> Ending | None:
-        """If a step had already failed before the game day was interrupted, return the step's state and the reason."""
+        """Return ``(state, reason)`` for the first step that failed before the game day was interrupted, if any."""
         for number, step in sorted(self.steps.refresh().steps.items()):
             if stored_result(step.state, step.why).word == "failed":
                 self.steps.broken = step.why if step.state == BROKEN else ""
@@ -58,7 +58,7 @@ class GameDayRunner(Struct):
     def _resume(self) -> Ending | None:
         """Resume the steps that were unfinished when the game day was interrupted.
 
-        Return the game day's final state and the reason if it cannot continue, and None otherwise.
+        Return None if the game day can continue. Otherwise, return ``(final state, reason)``.
         """
         steps = self.steps
         for number, step in sorted(steps.refresh().steps.items()):
@@ -95,7 +95,10 @@ class GameDayRunner(Struct):
         return steps.wait_for_end(number) if is_alone else None
 
     def _break_off(self, result: str, why: str) -> Ending:
-        """Revert all faults after a problem. Return that problem, or a worse one that was found while reverting."""
+        """End the game day early and revert its faults. Return the final result and the reason for it.
+
+        A failed revert or a violated steady state can override ``result``.
+        """
         steps = self.steps
         for number in steps.running:
             steps.log.end_step(steps.day, number, STOPPED, "the game day ended before this step finished")
@@ -116,7 +119,7 @@ class GameDayRunner(Struct):
 def _without_problem(steps: RunningSteps) -> Ending:
     """Return the final state and reason for a game day that had no problems.
 
-    Each of its steps went as expected, was skipped or was a dry run.
+    Steps that were skipped or ran in dry-run mode do not count as problems.
     """
     day = steps.refresh()
     count, went = len(day.planned), "would go" if day.dry_run else "went"

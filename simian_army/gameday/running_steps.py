@@ -85,8 +85,8 @@ class RunningSteps(Struct):
     - ``day``, ``halts``: the game day's progress and the fleet's halts, as loaded by the last ``refresh``.
     - ``_read``: the last ledger row that ``refresh`` has read.
     - ``is_attended``: a person can decide what to do after a halt, so a halt does not end the game day.
-    - ``stopped_by``: the user to record if the game day is stopped through its ``stop`` event (as with Ctrl-C) rather
-      than by a stop command. If this is empty, the stop is attributed to a shutdown.
+    - ``stopped_by``: the user who is recorded as stopping the game day if the ``stop`` event is set without a stop
+      command, as with Ctrl-C. If this is empty, the stop is attributed to a shutdown.
     - ``running``: the steps that have started and not ended. There are several if steps overlap.
     - ``monitors``: the active steady-state monitors. ``broken``: why a steady state was violated.
     """
@@ -128,7 +128,7 @@ class RunningSteps(Struct):
         return self.day
 
     def stopped(self, when: str) -> Ending:
-        """Return the state and reason of a stopped game day. ``when`` is, for example, ``before step 2``."""
+        """Return ``STOPPED`` and the reason the game day stopped. ``when`` is a phrase such as ``before step 2``."""
         with suppress(LedgerError):  # another thread may have seen the command first
             self.refresh()
         if order := self.day.stopped:
@@ -140,7 +140,7 @@ class RunningSteps(Struct):
     def start(self, number: int) -> Ending | None:
         """Start a step, unless a user's command, such as pause or skip, has to be handled first.
 
-        Return the game day's final state and the reason if it cannot continue, and None otherwise.
+        If the game day cannot continue, return its final state and the reason. Otherwise, return None.
         """
         try:
             if problem := self.begin_steady_state(number):
@@ -235,7 +235,7 @@ class RunningSteps(Struct):
         return record
 
     def day_requests(self) -> list[RequestTotals]:
-        """Return the request totals of the steady-state probes that are defined in the game day's file."""
+        """Return request statistics for the steady-state probes defined in the game day file."""
         return read_record(self.log.ledger.query(run=self.day.id, phase=Phase.CONCLUDED)).requests
 
     def evidence(self) -> str:
@@ -249,7 +249,7 @@ class RunningSteps(Struct):
     def begin_steady_state(self, number: int) -> Ending | None:
         """Start monitoring the steady state of step ``number``, or of the whole game day if ``number`` is ``DAY``.
 
-        If the initial check does not pass, no fault may be injected: return ``REFUSED`` and the reason.
+        If the initial check does not pass, return ``REFUSED`` and the reason. The caller must then inject no faults.
         """
         monitor = None if self.day.dry_run else self.steady_states(self.day.id, number)
         if monitor is None:
@@ -272,7 +272,7 @@ class RunningSteps(Struct):
         return next(((found.state, found.reason) for found in results), None)
 
     def conclude(self, number: int) -> Conclusion:
-        """Finish measuring a steady state after the last fault, and return the conclusion."""
+        """Finish measuring a steady state after the last fault, and return the verdict on whether it held."""
         with suppress(SimianError):  # the last revert may not have been read yet
             self.refresh()
         monitor = self.monitors.pop(number)
@@ -286,7 +286,7 @@ class RunningSteps(Struct):
     def record_harm(self) -> None:
         """Record a failed outcome for each fault that may have violated the steady state.
 
-        These are the last fault to be injected, and any others that were still active at that time.
+        The suspects are the most recent fault and any others that were still active when it was injected.
         """
         tries = [each for step in self.refresh().steps.values() for each in step.tries]
         faults = [(each.run, fault) for each in tries for fault in self.record(each).injected]
@@ -329,7 +329,7 @@ class RunningSteps(Struct):
         injecting.result()
 
     def _runs_to_end(self, number: int) -> tuple[set[str], Reason]:
-        """Check whether a step was skipped or interrupted while its faults are still being injected.
+        """Check whether a step that is still injecting faults has been skipped or interrupted.
 
         Return the IDs of the runs to revert, and the reason. The set is empty if nothing has to be reverted.
         """
@@ -358,7 +358,7 @@ class RunningSteps(Struct):
         return Reason(Code.STEADY_STATE_BROKEN, problem[1]) if problem and problem[0] == BROKEN else _by_game_day(why)
 
     def _interruption(self, number: int) -> Ending | None:
-        """Check whether a running step must end early, because of a stop or a steady-state violation.
+        """Check whether a step must end early because the game day was stopped or a steady state was violated.
 
         Return the resulting state and the reason, or None if the step can continue.
         """
@@ -367,7 +367,8 @@ class RunningSteps(Struct):
     def _drop_steady_state(self, number: int) -> Ending | None:
         """Stop monitoring the steady state of a step that ended without a result.
 
-        Return an `Ending` only if a steady state was violated. An inconclusive measurement is ignored.
+        If a steady state was violated, return ``(final state, reason)``. Otherwise return None, even if the measurement
+        was inconclusive.
         """
         problem = self.end_steady_state(number)
         return problem if self.broken else None

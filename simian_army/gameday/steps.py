@@ -75,8 +75,8 @@ def step_of(data: Mapping[str, Any]) -> Step:
 class GameDayPlan(Value):
     """A complete game day. ``digest`` is the SHA-256 of its file.
 
-    A plan from a GameDay resource has a unique ledger ``key``, which prevents it from starting twice. For such a plan,
-    ``file`` is only a display name.
+    If the plan comes from a GameDay resource, ``file`` is only a display name, and a unique ``key`` is recorded in the
+    ledger so that the game day cannot start twice.
     """
 
     name: str

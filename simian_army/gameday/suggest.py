@@ -59,12 +59,12 @@ A denial from any other guard also counts as temporary if its suggested fix is t
 PROTECTS = QuorumGuard.name
 """The name of the one guard whose denials are worth demonstrating in a game day.
 
-A quorum denial shows that the workload is protected, so the fault can still be suggested, as a step that expects to be
-denied. This applies only if no other guard denies the fault. Budget denials and temporary denials do not count.
+A quorum denial shows that the workload is protected, so the fault is still suggested, with a denial as the expected
+result. If another guard also denies the fault, it is left out, unless that denial is temporary or due to the budget.
 """
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")
-"""Faults that are suggested even if the quorum guard denies them, to show that the guard prevents an outage.
+"""Faults that are suggested even if the quorum guard denies them. Such a step tests the guard itself.
 
 Other faults that this guard denies are added only if the game day would have fewer than ``FEWEST_STEPS`` steps.
 """
@@ -230,7 +230,7 @@ class _Answers(Value):
         return cls({kind: found[kind] for kind, found in by_entry.items()}, by_monkey)
 
     def denied_now(self, steps: Sequence[SuggestedStep]) -> str:
-        """Describe a temporary denial that currently affects these steps; empty if there is none."""
+        """Explain why one of these steps is temporarily blocked. Return an empty string if none is."""
         verdicts = [verdict for each in steps for verdict in denials(self.answers[each.step.fault].verdicts)]
         temporary = next(filter(_is_temporary, verdicts), None)
         if temporary is None:
@@ -249,7 +249,7 @@ def _entry(monkeys: Monkeys, step: Step, scope: str) -> ConfiguredMonkey:
 
 
 def _choose(possible: Sequence[SuggestedStep], answers: _Answers) -> tuple[list[SuggestedStep], dict[str, str]]:
-    """Choose the steps to suggest. Return them, and a mapping from each rejected fault kind to the reason.
+    """Return the steps to suggest, and the reason why each rejected fault kind was left out.
 
     A step qualifies if the guards allow it. A step that the quorum guard denies may also be chosen, to demonstrate that
     the workload is protected.
@@ -316,7 +316,7 @@ def _with_pauses(steps: Sequence[SuggestedStep], cooldown: object) -> tuple[list
 
 
 def _what_is_known(suggested: SuggestedStep, faults: Sequence[PastFault], findings: Sequence[Finding]) -> str:
-    """Describe the last result of this step's fault, and any related conformity findings."""
+    """Describe the last test that used the same kind of fault as this step, and any related conformity findings."""
     past = latest_outcomes(faults).get(suggested.step.fault)
     tested = "Never tested."
     if past:

@@ -1,4 +1,4 @@
-"""Suggest game day steps for AWS resources that share a name, such as an Auto Scaling group and its database."""
+"""Suggest game day steps for the AWS resources that match a given name, which may be of several kinds."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from simian_army.platforms.aws.fis.template import DEFINITION, KIND, Template
 KINDS = ("load-balancer", "asg", "eks-cluster", "task", "instance", "database", "cache", KIND)
 """The kinds of AWS resource to search for by name.
 
-The order matters: if several matches support a zonal shift, the shift is suggested only for the first.
+The order matters: if several matching resources support zonal shifts, a shift is suggested only for the first.
 """
 
 ZONE_HOLD = timedelta(minutes=15)

@@ -129,7 +129,7 @@ def _held(name: str, fault: str, target: str, **params: object) -> Step:
 
 
 def by_urgency(steps: Sequence[SuggestedStep], faults: Sequence[PastFault]) -> list[SuggestedStep]:
-    """Sort steps by urgency: faults that failed last time, then untested faults, then the rest."""
+    """Sort the steps by the last result of their fault: failed first, then never tested, then the rest."""
     latest = latest_outcomes(faults)
 
     def key(suggested: SuggestedStep) -> tuple[int, int]:

@@ -29,7 +29,7 @@ class Waiter(Struct):
     def wait(self) -> Ending | None:
         """Block until the next step may start, or until there are no steps left.
 
-        Return the game day's final state and the reason if it cannot continue, and None otherwise.
+        If the game day cannot continue, return its final state and the reason. Otherwise, return None.
         """
         steps, clock = self.steps, self.steps.clock
         waited, until, deadline = None, clock.now(), 0.0
@@ -54,7 +54,7 @@ class Waiter(Struct):
         """Return the halt (emergency stop) that is keeping the game day waiting, or None.
 
         A halt blocks the game day until it has been lifted and a user has sent the continue command. An unattended game
-        day cannot expect that command, so it waits in this way only if it is already paused.
+        day has no user to send that command, so this method returns None unless the game day is already paused.
         """
         steps, day = self.steps, self.steps.day
         if day.dry_run or not (steps.is_attended or day.held_because):
@@ -62,7 +62,7 @@ class Waiter(Struct):
         return steps.halts.in_force(day) or steps.halts.since(day.released_at)
 
     def _end_halted(self) -> Ending | None:
-        """After a halt, revert and end the steps that are still running, so that no fault is active during the wait."""
+        """After a halt, end the running steps and revert their faults, so that no fault is active during the wait."""
         steps = self.steps
         halted = next((step for step in steps.day.steps.values() if step.is_due and step.state == HALTED), None)
         halt = str(self._halt() or (f"step {halted.number} was halted" if halted else ""))

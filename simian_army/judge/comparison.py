@@ -13,6 +13,7 @@ from msgspec import Struct, field
 from simian_army.core.clock import Clock
 from simian_army.core.errors import SimianError
 from simian_army.core.model import Fault, Json, Target
+from simian_army.core.text import counted
 from simian_army.core.values import Value, replace
 from simian_army.judge.differences import is_number
 from simian_army.judge.judge import Judge
@@ -109,7 +110,8 @@ class RunComparison(Struct):
     def add_fault(self, target: Target, others: Sequence[Target], group: Sequence[Target]) -> None:
         """Register a fault, so that its ``target`` and the ``others`` in its blast radius count as affected.
 
-        ``group`` lists the pods or instances in the target's group. By default, the unaffected ones are the control.
+        ``group`` lists the pods or instances in the target's group. By default, those that are not affected form the
+        control group.
         """
         self.affected[target.id] = [target.name, *(other.name for other in others)]
         self.group |= {member.name for member in group}
@@ -186,14 +188,14 @@ class RunComparison(Struct):
         self.detail = "; ".join(problems) or "the groups are comparable"
 
     def _judge_harm(self, groups: Sequence[Members], now: float) -> None:
-        """Check new samples for a regression, ignoring any that extend past the end of the fault."""
+        """Check new metric samples for a regression. Skip a sample if its time interval ends after the fault does."""
         end = min(now - self.reader.source.delay, self.until)
         for time, affected, unaffected in self.reader.read_new(groups, end):
             interim = self.judge.add_sample(affected, unaffected)
             self.history.add(time, affected, unaffected, self.judge.evidence())
             self.score = interim.score
             self.fine = not interim.stop or (False if interim.stop in PROVES_HARM else None)
-            self.detail = interim.reason or f"no regression in {interim.sample} samples"
+            self.detail = interim.reason or f"no regression after {counted(interim.sample, 'sample')}"
         self.detail = self.reader.problem or self.detail
 
     def _judge_recovery(self, groups: Sequence[Members], now: float) -> None:
@@ -247,7 +249,7 @@ class RunComparison(Struct):
         return self.recovery.reason if self.recovery else "no samples after the fault"
 
     def _with_recovery(self, judgement: Judgement) -> Judgement:
-        """Add the recovery result to the judgement. A failed or unverified recovery downgrades the verdict."""
+        """Add whether the metrics recovered after the fault. A failed or unverified recovery downgrades the verdict."""
         if self.until == math.inf:
             return judgement
         text = self._recovery_text()

@@ -1,4 +1,4 @@
-"""The final result of one metric, from a single test over all of its samples."""
+"""Reach a final verdict on a metric by running one statistical test on all of its samples."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ CAUTION = 2.0
 """How many standard errors to add to a metric's estimated autocorrelation, in case the estimate is too low."""
 
 ENDED, ENDED_SHARE = 4, 0.05
-"""How long a gap at the end of a series must be to show that the affected group has stopped reporting data.
+"""The thresholds for concluding that the affected group has stopped reporting data.
 
-The gap must cover at least ``ENDED`` samples, and at least the fraction ``ENDED_SHARE`` of the series. A shorter gap
-may only mean that the data is delayed.
+The series must end with a gap that covers at least ``ENDED`` samples and at least ``ENDED_SHARE`` of its length. A
+shorter gap may only mean that the data is delayed.
 """
 
 Pairs: TypeAlias = Sequence[tuple[float, float]]
@@ -46,8 +46,8 @@ class MetricConclusion(Value):
     """The final result for one metric, with the statistics behind it.
 
     - ``chance``: the p-value of the regression.
-    - ``is_past_fatal``: True if the whole confidence interval is above ``Metric.fatal``, the factor at which a single
-      metric fails the comparison.
+    - ``is_past_fatal``: True if the whole confidence interval is above ``Metric.fatal``. A regression that large fails
+      the comparison on its own.
     - ``has_too_few``: True if there are too few samples to compare.
     - ``estimate``: a description of the estimated difference, set only if the interval is too wide for a verdict.
     """
@@ -89,9 +89,9 @@ def conclude_metric(
 
 
 def _describe_idle(metric: Metric, affected: Series, unaffected: Series, present: int) -> str:
-    """Return a message if the metric is almost always 0 in both groups, so that a decrease cannot be detected.
+    """Return a message if the metric is almost always 0 in both groups, which makes a decrease impossible to detect.
 
-    This matters only for a metric, such as throughput, that regresses by falling and has a percentage threshold. Return
+    This applies only if lower values are worse, as with throughput, and the threshold is a percentage. Return
     an empty string if there is no problem.
     """
     busy = sum(bool(a or u) for a, u in zip(affected, unaffected, strict=True) if is_number(a) and is_number(u))
@@ -101,7 +101,7 @@ def _describe_idle(metric: Metric, affected: Series, unaffected: Series, present
 
 
 def _describe_end(affected: Series, unaffected: Series) -> str:
-    """Check whether the affected group stopped reporting data while the control group continued, as after a crash.
+    """Detect whether only the affected group has stopped reporting data, which can indicate a crash.
 
     Return a message if so, and an empty string if not.
     """
@@ -126,7 +126,8 @@ def _differences(metric: Metric, pairs: Pairs) -> list[float]:
 def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[MetricResult, str]:
     """Test the paired samples against the threshold.
 
-    Return the result and, if the confidence interval is too wide, a description of the estimated difference.
+    Return the result and, if the confidence interval is too wide for a verdict, a description of the estimated
+    difference.
     """
     limit, differences = margin(metric), _differences(metric, pairs)
     found = interval(differences, limit)
@@ -153,7 +154,7 @@ def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[Metric
 
 
 def _busy(differences: Sequence[float], pairs: Pairs) -> list[float]:
-    """Return the differences only for those samples in which at least one group's value is not 0."""
+    """Return ``differences`` without the idle samples, in which the affected and control groups both measured 0."""
     return [value for value, (a, u) in zip(differences, pairs, strict=True) if a or u]
 
 
@@ -165,7 +166,7 @@ def _chance_of_sign(differences: Sequence[float], limit: float) -> float:
 
 
 def _doubt(metric: Metric, pairs: Pairs, result: MetricResult) -> MetricConclusion:
-    """Retest a metric that appears to have regressed, and return its conclusion with a p-value.
+    """Retest a metric that appears to have regressed, and return the result with its p-value.
 
     Among many metrics, the worst one often looks bad only because its autocorrelation was underestimated. To allow for
     that, the caller must average ``pairs`` over longer periods than in the first test.

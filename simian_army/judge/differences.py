@@ -1,4 +1,4 @@
-"""Compute and format how much worse the affected pods or instances were than the others in each sample."""
+"""Compute and format the difference between the affected group and the control group in each metric sample."""
 
 from __future__ import annotations
 
@@ -55,7 +55,10 @@ def margin(metric: Metric) -> float:
 
 
 def in_units(metric: Metric, value: float) -> float:
-    """Convert an internal difference to display units: affected divided by unaffected, or affected minus unaffected."""
+    """Convert a difference between the affected and control groups from the internal scale to display units.
+
+    The result is ``affected - control`` if the metric has an absolute threshold, and ``affected / control`` otherwise.
+    """
     sign = 1 if metric.worse == "higher" else -1
     return math.exp(sign * value) if metric.absolute is None else sign * value
 
@@ -129,7 +132,7 @@ def describe_change(metric: Metric, change: float, detail: str, allowed: float |
 
 
 def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
-    """Return a message if the metric is 0 too often for a percentage threshold to work, or else an empty string.
+    """Return a message if zero values make a percentage threshold unusable, or else an empty string.
 
     This is the case if the unaffected pods or instances often report 0 while the affected ones do not.
     """
@@ -144,7 +147,7 @@ def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
 
 
 def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
-    """Explain why too few samples can be compared: data is missing, or values are negative.
+    """Explain why a metric has too few usable samples: either data is missing or values are negative.
 
     ``present`` is the number of usable samples.
     """

@@ -1,8 +1,8 @@
-"""Detect a regression that affects only part of an analysis, because it starts late or comes in bursts.
+"""Detect a regression that affects only some of the samples, because it starts late or comes in bursts.
 
 A test over all samples dilutes such a regression, and mistakes the sudden change in level for autocorrelation. This
-module finds the worst run of samples (Page's CUSUM) and compares it with the noise of the other samples. Its constants
-are calibrated by simulation: run ``python -m benchmarks.rollouts`` after changing them.
+module finds the worst stretch of samples (Page's CUSUM) and compares it with the noise of the other samples. Its
+constants are calibrated by simulation: run ``python -m benchmarks.rollouts`` after changing them.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ This rules out a single spike, which spans four samples if ``rate(...[1m])`` is 
 """
 
 MIN_EXCESS = 60.0
-"""The minimum total size at which a temporary regression (an episode) is reported.
+"""A temporary regression (an episode) is reported only if its severity adds up to at least this value.
 
 Each sample contributes the amount by which it exceeds the metric's threshold, measured in multiples of that threshold.
 For example, 20 samples at 4 times the threshold give 20 * (4 - 1) = 60. This minimum filters out occasional errors at
@@ -29,16 +29,16 @@ low traffic.
 """
 
 REFERENCE = 2.0
-"""A sample extends a temporary regression (an episode) if it exceeds this multiple of the threshold.
+"""The reference value of the CUSUM algorithm, as a multiple of the metric's threshold.
 
-This is the reference value of the CUSUM algorithm.
+Samples above this value count towards a temporary regression (an episode), and samples below it count against one.
 """
 
 MIN_PRIOR, MAX_PRIOR = 5.0, 15.0
-"""The limits for the initial estimate (prior) of a metric's standard deviation, in multiples of its threshold."""
+"""Bounds on the initial estimate (prior) of a metric's standard deviation, as multiples of the metric's threshold."""
 
 PRIOR_SAMPLES = 8
-"""The weight, in samples, of the initial estimate (prior) of a metric's standard deviation.
+"""The initial estimate (prior) of a metric's standard deviation carries as much weight as this many samples.
 
 The prior is combined with the measured samples, so that noise is not underestimated in a short, quiet series.
 """
@@ -58,10 +58,9 @@ correction). Two hours of samples contain roughly this many independent ranges.
 
 
 def find_episode(differences: Sequence[float], margin: float, threshold: float) -> slice | None:
-    """Find a range of consecutive samples whose differences clearly exceed ``margin``. Return None if there is none.
+    """Find a range of consecutive samples in which a metric clearly regressed by more than ``margin``, or return None.
 
-    ``threshold`` controls the false-positive rate. With 200, for example, noise alone produces a match in at most about
-    1 of 200 analyses.
+    ``threshold`` controls the false-positive rate. For example, a value of 200 limits it to about 1 in 200 analyses.
     """
     largest = math.sqrt(FURTHEST) / 1e6  # keeps the sums of squares finite
     values = [max(-largest, min(largest, value / margin)) for value in differences]
@@ -78,7 +77,8 @@ def find_episode(differences: Sequence[float], margin: float, threshold: float) 
 def _worst_run(values: Sequence[float]) -> slice:
     """Return the range of consecutive samples that shows the worst regression.
 
-    ``values`` are in multiples of the metric's margin. The worst range has the largest sum of ``value - REFERENCE``.
+    ``values`` are in multiples of the largest change that the metric allows. The worst range has the largest sum of
+    ``value - REFERENCE``.
     """
     worst, largest, start, total = slice(0, 0), 0.0, 0, 0.0
     for end, value in enumerate(values, 1):
@@ -91,7 +91,7 @@ def _worst_run(values: Sequence[float]) -> slice:
 
 
 def _noise(inside: Sequence[float], outside: Sequence[float]) -> float:
-    """Estimate a sample's standard deviation without counting the regression itself as noise."""
+    """Estimate the noise (standard deviation) in a metric, excluding the effect of the suspected regression."""
     # Only drops count, because rate() turns the onset into a series of rises. At an autocorrelation of 0.8, the
     # standard deviation is about 2.5 times their upper quartile.
     drops = [before - after for before, after in pairwise(inside)]

@@ -2,9 +2,10 @@
 
 Repeating an ordinary test after each sample inflates its false-positive rate. These tests avoid that by measuring the
 evidence as an E-value, which grows like the winnings from a series of bets. Each sample is a bet that the difference
-between the affected and control groups exceeds the metric's threshold (the margin). If that happens with a probability
-of at most 1/2, the chance that the E-value ever reaches 20 is at most 1 in 20, however often the E-value is checked
-(Ville's inequality).
+between the affected and control groups exceeds the metric's threshold (the margin).
+
+If there is no regression, each bet wins with a probability of at most 1/2. The E-value then has at most a 1 in 20
+chance of ever reaching 20, no matter how often it is checked (Ville's inequality).
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from simian_army.judge.model import Metric
 
 @lru_cache(maxsize=65536)
 def evidence(samples: int, worse: int) -> float:
-    """Return the evidence of a regression (an E-value), given that ``worse`` of the samples exceed the margin.
+    """Return the evidence of a regression (an E-value). ``worse`` is the number of samples that exceed the margin.
 
     The margin is the largest difference that the metric allows. The null hypothesis is that a sample exceeds the margin
     with a probability of at most 1/2.
@@ -37,7 +38,7 @@ def evidence(samples: int, worse: int) -> float:
 
 
 def samples_needed(threshold: float) -> int:
-    """Return the smallest number of samples with which the evidence of a regression can reach ``threshold``."""
+    """Return the minimum number of samples needed for the statistical evidence to reach ``threshold``."""
     return next(n for n in count(1) if evidence(n, n) >= threshold)
 
 
@@ -76,7 +77,7 @@ class RunningTest:
         self._affected = self._unaffected = 0.0
 
     def add(self, affected: float | None, unaffected: float | None) -> None:
-        """Add a sample. Each block of ``length`` samples is averaged and counted as one independent sample."""
+        """Add a pair of measurements. Every ``length`` pairs are averaged into one independent sample."""
         self._seen += 1
         if is_number(affected) and is_number(unaffected):
             self._pairs += 1

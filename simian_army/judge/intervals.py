@@ -1,4 +1,4 @@
-"""Estimate the typical difference and its confidence interval from Wilcoxon's signed ranks.
+"""Estimate the typical difference between paired samples, with a Wilcoxon signed-rank confidence interval.
 
 The method is robust to outliers and does not assume a normal distribution.
 """
@@ -51,7 +51,8 @@ def interval(differences: Sequence[float], margin: float, error: float = 0.01) -
 def limit_rank(count: int, error: float) -> int:
     """Return the position of the confidence limit among the sorted pairwise means (Walsh averages) of the samples.
 
-    Return 0 if ``count`` samples are too few to achieve the error rate ``error``.
+    ``count`` is the sample size, and ``error`` is the allowed error rate. Return 0 if the sample is too small to
+    achieve that rate.
     """
     low, high = 0, count * (count + 1) // 2
     while low < high:
@@ -64,7 +65,7 @@ def limit_rank(count: int, error: float) -> int:
 
 
 def chance_of_at_most(rank_sum: int, count: int) -> float:
-    """Return the probability that the signed-rank statistic of ``count`` samples is at most ``rank_sum`` by chance."""
+    """Return the one-sided p-value, ``P(W <= rank_sum)``, of the Wilcoxon signed-rank test with ``count`` samples."""
     if count <= EXACT_UP_TO:
         return _distribution(count)[min(rank_sum, count * (count + 1) // 2)]
     mean = count * (count + 1) / 4

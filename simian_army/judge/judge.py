@@ -48,7 +48,7 @@ Counted: TypeAlias = Sequence[tuple[Metric, MetricResult]]
 
 
 class Judge:
-    """Decides whether a fault or release harms the pods or instances it affects, by comparing them with the rest."""
+    """Decides whether a fault or release is harmful by comparing the affected replicas with a control group."""
 
     def __init__(self, metrics: Sequence[Metric], rules: Rules | None = None) -> None:
         self.metrics = tuple(metrics)
@@ -69,7 +69,7 @@ class Judge:
         with at least 30 and preferably 60 samples.
 
         This also estimates each metric's autocorrelation and its usual value in the unaffected group. Without this
-        step, harm to the unaffected group goes undetected.
+        step, the judge cannot detect a fault that spreads to that group.
         """
         to_stop = max(FEWEST, samples_needed(self.threshold))
         for track, a, u in zip(self._tracks, affected, unaffected, strict=True):
@@ -115,8 +115,8 @@ class Judge:
     def add_sample_after(self, affected: Series, unaffected: Series) -> Recovery:
         """Add one sample of each metric from after the fault, and return the recovery state.
 
-        Every metric that can fail the comparison on its own must recover. If a low score ended the fault, all metrics
-        that regressed must recover too.
+        Every metric that can fail the comparison on its own must recover. If the fault was stopped because the
+        comparison's overall score was too low, all metrics that regressed must recover too.
         """
         if self._recoveries is None:
             worse = self._worse_now() if self._stop and self._stop.cause == "score" else set()
@@ -135,7 +135,7 @@ class Judge:
         return Recovery(None, worst.evidence >= self._recovery_threshold, is_silent, worst.reason())
 
     def samples_to_recover(self) -> int:
-        """Return how many samples must be taken after the fault before a failure to recover can be detected."""
+        """Return the minimum number of post-fault samples needed to detect that a metric has not recovered."""
         length = max((track.baseline.length for track in self._deciding if track.baseline), default=1)
         return length * samples_needed(self._recovery_threshold)
 
@@ -186,10 +186,10 @@ def judge_series(
     rules: Rules | None = None,
     before: tuple[Sequence[Series], Sequence[Series]] | None = None,
 ) -> Judgement:
-    """Compare complete series, one per metric, such as those from files or from a past period.
+    """Compare time series that have already been collected, such as those from files. Pass one series per metric.
 
     The series in ``affected`` and ``unaffected`` must all have the same length. ``before`` holds the two groups' series
-    from before the fault or release, and these must also share a single length. Gaps do not stop the comparison,
+    from before the fault or release, and these must also be equal in length. Gaps do not stop the comparison,
     but a metric that has too many gaps is treated as missing.
     """
     samples = max(map(len, affected), default=0)
@@ -204,7 +204,7 @@ def judge_series(
 
 
 class Stop(Value):
-    """An early stop of a comparison: the sample at which it was requested, and the reason."""
+    """A request to stop a comparison early, with the reason and the number of the sample that triggered it."""
 
     sample: int
     cause: StopCause
@@ -273,8 +273,8 @@ def _fails_alone(result: MetricResult) -> bool:
 def _importance(pair: tuple[Metric, MetricResult]) -> tuple[bool, bool, float]:
     """Return a sort key that is highest for the worst regression.
 
-    Metrics that fail the comparison on their own rank highest, and ``info`` metrics rank lowest. Ties are broken by the
-    size of the change relative to the metric's threshold.
+    A metric ranks highest if it alone makes the comparison fail, and lowest if its role is ``info``. Ties are broken by
+    the size of the change relative to the metric's threshold.
     """
     metric, result = pair
     times = math.inf  # an increase from 0 has no ratio

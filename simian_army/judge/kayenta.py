@@ -1,8 +1,10 @@
 """The rules of Kayenta's NetflixACAJudge, for users who migrate from Spinnaker and want the same results.
 
-Kayenta compares two unpaired samples and ignores the values' timestamps, so it needs more samples than this project's
-judge, and must not be run repeatedly during a fault. Our confidence limits are exact, while Kayenta's have an error of
-0.0001. The rules are those of spinnaker/kayenta, Apache License 2.0, at commit a69573be.
+Kayenta compares two unpaired samples and ignores timestamps. It therefore needs more data than Simian Army's own judge,
+and must not be run repeatedly during a fault.
+
+This module follows spinnaker/kayenta (Apache License 2.0) at commit a69573be. It computes confidence limits exactly,
+whereas Kayenta approximates them to within 0.0001.
 """
 
 from __future__ import annotations
@@ -46,8 +48,8 @@ class Options(Value):
 class Classification(Value):
     """The result of judging one metric by Kayenta's rules.
 
-    ``critical`` is True if this result forces the overall score to 0. ``effect`` is the effect size, which for
-    ``meanRatio`` is NaN if the mean of the control or experiment values is 0.
+    ``critical`` is True if this result forces the overall score to 0. ``effect`` is the effect size. With the
+    ``meanRatio`` measure, it is NaN if either the control or the experiment has a mean of 0.
     """
 
     label: Label
@@ -109,7 +111,10 @@ def percentile(values: Sequence[float], percent: float) -> float:
 def score(
     metrics: Sequence[tuple[Classification, Sequence[str]]], weights: Mapping[str, float]
 ) -> tuple[float, dict[str, float]]:
-    """Return the overall score and each group's score, given each metric's classification and groups."""
+    """Return the overall canary score and the score of each metric group.
+
+    ``metrics`` has one ``(classification, group names)`` pair per metric.
+    """
     groups: dict[str, Counter[Label]] = defaultdict(Counter)
     for found, names in metrics:
         for name in names:

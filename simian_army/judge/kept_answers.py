@@ -23,7 +23,7 @@ KEEP_AGAIN = timedelta(minutes=5)
 
 
 class KeptAnswers(Value):
-    """Stores the verdicts of a release comparison, so that regressions can be added up across releases.
+    """Stores the verdicts of a release comparison, to detect regressions that accumulate over several releases.
 
     ``name`` is the comparison's name in simian.yaml. ``open_store`` is a function that opens a release history by name.
     """
@@ -61,7 +61,7 @@ class KeptAnswers(Value):
         return replace(compared, judgement=totals.judgement, losses=totals.losses)
 
     def accept(self, releases: Releases, namespace: str = "") -> str:
-        """Make the older of the two ``releases`` the baseline from which future regressions are added up.
+        """Make the older of the two ``releases`` the baseline for measuring cumulative regressions.
 
         Return the name under which that release is stored in the history.
 
@@ -78,10 +78,10 @@ class KeptAnswers(Value):
         return old
 
     def _store(self, releases: Releases, namespace: str) -> HistoryStore:
-        """Open the history in which the results for these releases are stored.
+        """Open the store that holds past comparison results for these releases.
 
         If the releases have generic names, such as ``web-canary`` and ``web-stable``, each workload gets its own
-        history.
+        store.
         """
         name = f"{self.name} in {namespace}" if namespace else self.name
         return self.open_store(f"{name}/{releases[1]}" if has_role(releases) else name)

@@ -19,14 +19,14 @@ Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
 Series: TypeAlias = Sequence[float | None]
 
 PROVES_HARM: frozenset[StopCause] = frozenset({"harm", "limit", "score"})
-"""If a comparison stops early for one of these reasons, the fault is considered harmful.
+"""A fault is considered harmful if its metric comparison is stopped early for one of these reasons.
 
 The other reasons, missing data and a degraded control group, do not prove harm.
 """
 
 
 FATAL = 3.0
-"""A metric that is this many times worse fails the comparison, regardless of the other metrics."""
+"""If a metric worsens by more than this factor, the comparison fails regardless of the other metrics."""
 
 
 class Metric(Value):
@@ -126,7 +126,7 @@ class MetricResult(Value):
     """The result of comparing one metric between the affected and the unaffected pods or instances.
 
     - ``difference``, ``low``, ``high``: the typical difference and its 98 % confidence interval. The difference is
-      affected divided by unaffected (1.2 is 20 % more), or affected minus unaffected if the threshold is absolute.
+      ``affected / unaffected`` (1.2 means 20 % higher), or ``affected - unaffected`` if the threshold is absolute.
       ``margin`` is the threshold.
     - ``is_fatal``: the regression is large enough to fail the comparison on its own.
     - ``samples``: the number of samples compared. Each is the mean of ``length`` measurements, to reduce

@@ -1,6 +1,7 @@
 """Run a comparison defined in simian.yaml: judge a new release against the old one on the metrics collected so far.
 
-The new release's start time is derived from its data, so the same request gets the same result from every process.
+The time at which the new release started is inferred from its metrics, so every process returns the same result for the
+same request.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from simian_army.judge.two_releases import Compared
 MOST_METRICS = 1000
 """The maximum number of time series in one comparison.
 
-With more, the rollout tool that requested the verdict would time out.
+A larger comparison would take so long that the client waiting for the verdict would time out.
 """
 
 GAP = 4
@@ -40,8 +41,8 @@ class ComparisonRequest(Value):
     """A request to compare two releases during a rollout.
 
     ``attempt_began`` is the Unix time at which this rollout attempt started, and ``step_began`` is when its current
-    step started. The new release can fail on samples from the whole attempt, but only samples from the current step
-    count towards a pass.
+    step started. A ``fail`` verdict can be based on any of the attempt's samples, but a ``pass`` must be based on those
+    of the current step.
     """
 
     releases: Releases
@@ -88,7 +89,7 @@ class NamedComparison(Value):
         return any("$namespace" in text for text in self.settings.source.texts)
 
     def compare(self, request: ComparisonRequest) -> Compared:
-        """Judge the new release on its samples so far. If an error prevents a verdict, the result is inconclusive."""
+        """Compare the two releases using the metrics collected so far. An error makes the result inconclusive."""
         settings, releases = self.settings, request.releases
         now = settings.clock.now().timestamp() - settings.source.delay
         buckets = Buckets.until(now, settings.every, int(self.last // settings.every))
@@ -109,7 +110,8 @@ class NamedComparison(Value):
     def _judge_attempt(self, samples: _Samples, running: Sequence[bool], start: float) -> tuple[float, Compared]:
         """Judge the current rollout attempt, and return the attempt's start time and the result.
 
-        If the new release failed, stopped running briefly and then started again, the restart begins a new attempt.
+        If the new release is restarted after failing the comparison, the restart counts as the beginning of a new
+        attempt.
         """
         compared, buckets = self._judge(samples, start), samples.buckets
         old_running = self._running(samples.old, buckets.count)
@@ -153,9 +155,9 @@ class NamedComparison(Value):
     def _running(self, found: Sequence[ByLabels], count: int) -> list[bool]:
         """Return, for each sample, whether the release was running.
 
-        Any non-zero value proves that it was. A zero does not, because it could come from a fallback such as
-        ``or vector(0)``. A sample with nothing but zeros therefore counts only if it has data from every query that
-        reliably shows whether the release is running (see ``_witnesses``).
+        A non-zero value proves that the release was running, but a zero may come from a fallback such as
+        ``or vector(0)``. If all values are zero, the release is considered running only if the queries without a
+        fallback (see ``_witnesses``) all returned data.
         """
         witnesses = [found[number] for number in self._witnesses()]
 
@@ -167,7 +169,7 @@ class NamedComparison(Value):
         return [is_running(n) for n in range(count)]
 
     def _witnesses(self) -> list[int]:
-        """Return the indexes of the queries that return data when, and only when, a release is running."""
+        """Return the indexes of the queries that show whether a release is running: they have no data otherwise."""
         source, numbers = self.settings.source, range(len(self.settings.metrics))
         exact = [n for n in numbers if not (source.texts and _has_fallback(source.texts[n]))]
         always = [n for n in exact if not source.missing or source.missing[n] is None]

@@ -1,8 +1,8 @@
 """Determine whether a metric has returned to its baseline after a fault.
 
-The pods or instances that the fault affected are compared with the unaffected ones, so a change in load that affects
-all of them cancels out. Any difference that existed before the fault is subtracted. However, if the unaffected ones are
-also worse than at any time before the fault, the metric has not recovered.
+The affected pods or instances are compared with a control group, so a change in load on both groups cancels out. Any
+difference that existed before the fault is subtracted. However, the metric has not recovered if the control group
+itself is doing worse than at any time before the fault.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ class Recovery(Value):
 class MetricRecovery:
     """Tracks one metric's recovery after a fault.
 
-    The metric has recovered once enough of its recent samples are normal. ``recovered`` is then the number of the first
-    of those samples. ``without_data`` counts the samples since the metric last had data.
+    The metric has recovered once enough of its recent samples are normal. ``recovered`` then holds the sample number at
+    which the recovery began. ``without_data`` counts the samples since the metric last had data.
     """
 
     def __init__(self, metric: Metric, baseline: Baseline) -> None:

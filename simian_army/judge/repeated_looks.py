@@ -29,16 +29,16 @@ FALSE_FAILS = 0.005
 """The accepted probability of failing a release whose metrics are all within their thresholds."""
 
 FALSE_PASSES = 0.05
-"""The accepted probability of passing a metric that has regressed by ``RULED_OUT`` times its threshold, or more."""
+"""The acceptable probability of missing a regression that is at least ``RULED_OUT`` times the metric's threshold."""
 
 RULED_OUT = 3.0
-"""A metric passes once the data rules out a regression of this many times its threshold.
+"""A metric passes once the data rules out a regression as large as its threshold multiplied by this factor.
 
 Ruling out a regression as small as the threshold itself would take hours of data.
 """
 
 EFFECTS = (1.0, 4.0)
-"""The effect sizes that the E-value is tuned for, in standard deviations of a sample: a small and a large one."""
+"""The small and large effect sizes that the statistical test is tuned to detect, in standard deviations per sample."""
 
 MOST_ALIKE = 0.8
 """The cap on the estimated autocorrelation."""

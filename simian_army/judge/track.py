@@ -16,8 +16,8 @@ class Track:
     """Collects one metric's samples, and tracks the statistical evidence that the metric has regressed.
 
     - ``baseline``: the metric's behaviour before the fault. If it is None, samples are assumed to be independent.
-    - ``without_data``: for how many consecutive samples the metric has had no data.
-    - ``past_limit``: for how many consecutive samples the metric has exceeded its hard limit.
+    - ``without_data``: the number of consecutive samples with no data.
+    - ``past_limit``: the number of consecutive samples that exceeded the metric's hard limit.
     - ``harm``: why the metric failed early. If this is empty, a final test over all samples decides the result.
     """
 
@@ -40,7 +40,7 @@ class Track:
 
     @property
     def problem(self) -> str:
-        """Why this metric cannot be used to compare affected and unaffected pods or instances; empty if it can."""
+        """Why this metric is unsuitable for comparing the affected and control groups; empty if it is suitable."""
         return self.baseline.problem if self.baseline else ""
 
     @property
@@ -52,7 +52,7 @@ class Track:
     def evidence(self) -> float:
         """The statistical evidence of harm so far, as an E-value.
 
-        A value of 1 is neutral. For a harmless fault, the value reaches 20 by chance in at most 5 % of runs.
+        A value of 1 is neutral. Higher values suggest harm: a harmless fault has at most a 5% chance of reaching 20.
         """
         return 0.0 if self.problem else evidence(self.test.samples, self.test.worse)
 
@@ -66,7 +66,7 @@ class Track:
         return evidence(self.spill_over.samples, self.spill_over.worse) if self.spill_over else 0.0
 
     def add(self, affected: float | None, unaffected: float | None) -> None:
-        """Add one sample from the affected and unaffected pods or instances, and update the statistical tests."""
+        """Add one value each for the affected group and the control group, and update the statistical tests."""
         self.affected.append(affected)
         self.unaffected.append(unaffected)
         self.without_data = 0 if is_number(affected) and is_number(unaffected) else self.without_data + 1

@@ -24,7 +24,7 @@ USUAL = Allowance()
 """The default threshold, which allows a 10 % increase."""
 
 NOTHING = "nothing"
-"""The text shown as the allowed change for a metric that uses Kayenta's default settings.
+"""The text shown in place of a threshold when a metric uses the defaults of Kayenta, Spinnaker's canary judge.
 
 With those settings, any statistically significant regression fails the metric.
 """
@@ -32,10 +32,10 @@ With those settings, any statistically significant regression fails the metric.
 FEW = 4
 """If a comparison has at most this many metrics, all of them must pass for the release to pass.
 
-One failing metric then fails the release, and one inconclusive metric prevents a pass. That would be too strict for
-more metrics: a harmless release passes 83 % of the time with one metric, 52 % with 4, and only 15 % with 10. Larger
-comparisons therefore allow one metric in 5 to be inconclusive, which gives pass rates of 84 % with 5 metrics and 80 %
-with 10.
+One failing metric then fails the release, and one inconclusive metric prevents a pass. This rule becomes too strict as
+metrics are added: a harmless release passes 83 % of the time with one metric, 52 % with 4, and only 15 % with 10.
+Larger comparisons therefore allow one metric in 5 to be inconclusive, which gives pass rates of 84 % with 5 metrics and
+80 % with 10.
 """
 
 
@@ -43,7 +43,7 @@ class Compared(Value):
     """A comparison's data and result. ``metrics`` are in the same order as in the judgement.
 
     ``losses`` holds the regressions accumulated over several releases, and is None unless a history is stored.
-    ``preset`` names the metrics that use Kayenta's presets instead of a threshold.
+    ``preset`` names the metrics that have no configured threshold and are judged with Kayenta's preset values.
     """
 
     measured: Measured
@@ -59,7 +59,10 @@ class Compared(Value):
 
 
 class Row(Value):
-    """One metric's row in the results table: its result, median for each release, threshold and cumulative change."""
+    """One metric's row in the results table. ``affected`` and ``unaffected`` are the new and old releases' medians.
+
+    ``allowed`` is the metric's threshold, and ``loss`` is its total change over successive releases.
+    """
 
     metric: Metric
     result: MetricResult
@@ -98,7 +101,7 @@ def add_to_history(compared: Compared, store: HistoryStore, naming: Naming, now:
     The updated judgement includes the regressions that have accumulated since the baseline release.
 
     Raises:
-        UsageError: the release to mark as good is unknown. Nothing is stored in that case.
+        UsageError: ``naming.good`` names an unknown release. Nothing is stored in that case.
         SimianError: the store cannot be used.
     """
     measured, history = compared.measured, store.read()

@@ -66,7 +66,7 @@ class FaultHistory(Struct):
     lock: Lock = field(default_factory=Lock)
 
     def find(self, connection: Connection, since: datetime) -> list[Attempt]:
-        """Return the faults that are active, began at or after ``since``, or failed and are awaiting analysis.
+        """Return all active faults, all failed faults awaiting analysis, and any others from ``since`` onwards.
 
         The oldest fault comes first. Dry runs are excluded.
         """

@@ -247,7 +247,7 @@ def _add_advice(text: str) -> str:
 def _names_an_event(text: str) -> bool:
     """Return whether the database error reports a duplicate event key, or a target that already has an active fault.
 
-    Return False for a duplicate row number (``seq``), which does not mean that this event is already stored.
+    A duplicate row number (``seq``) does not count, because the existing row may hold a different event.
     """
     # PostgreSQL names the violated index, and SQLite names the table and column.
     return any(name in text for name in ("ix_events_key", "events.key", "open_faults"))

@@ -1,9 +1,10 @@
 """Maintain the derived tables of active faults and outcomes, so that queries need not read every event.
 
-A fault has a row in ``open_faults`` from its INTENDED event until the event that ends it. The outcomes table, named
-``lines``, lists the faults that have not been judged yet, and those that had a failed outcome. A failed outcome blocks
-the target's group, such as a Deployment. A blocked group receives no faults until the run is analysed with
-`simian analyse`.
+The ``open_faults`` table has a row for each fault, from its INTENDED event until it ends. The outcomes table
+(``lines``) lists the faults whose outcome is pending or failed.
+
+After a failed outcome, the target's group, such as a Deployment, receives no more faults until a user runs `simian
+analyse`.
 """
 
 from __future__ import annotations
@@ -121,7 +122,7 @@ def follow_step(rows: OutcomeRows, step: FaultStep) -> None:
 
 
 def update_stopped_groups(connection: Connection, step: FaultStep) -> None:
-    """Update the outcomes table (``lines``) for one event, in the transaction that writes the event."""
+    """Apply an event to the table of fault outcomes, in the same transaction that stores the event."""
     if step.phase not in RELEVANT_PHASES:
         return
     select = _RUN if step.phase is Phase.ANALYSED else f"{_RUN} AND target = :target"
@@ -135,7 +136,7 @@ def update_stopped_groups(connection: Connection, step: FaultStep) -> None:
 
 
 def stopped_groups(connection: Connection) -> list[tuple[Row, StoppedGroup]]:
-    """Return the groups that are blocked because a fault had a failed outcome, oldest fault first.
+    """Return the groups (workloads) that are blocked from further faults after a failure, oldest fault first.
 
     Each item is a pair of the fault's ledger row and the details of the failure. The row is the fault's INTENDED event,
     or its JUDGED event if it has no INTENDED event.
@@ -162,10 +163,10 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 
 
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
-    """Return an upper bound on the row number of the last failed outcome of the monkey named ``entry``; 0 if none.
+    """Return a row number at or after the monkey's last failure, or 0 if it never failed. ``entry`` names the monkey.
 
-    The exact row is not always known, because `simian analyse` removes a failure from the outcomes table. The row of
-    the analysis, which always comes after the failure, is then used instead.
+    `simian analyse` removes a failure from the outcomes table, so the exact row may be unknown. In that case, return
+    the row of the analysis, which always comes later.
     """
     return max(connection.value(query, entry=entry) or 0 for query in (_LAST_STOP, _LAST_ANALYSIS))
 

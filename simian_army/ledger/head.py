@@ -33,8 +33,8 @@ class Head(Value):
 class HeadFile:
     """This machine's record of the ledger's newest row, signed with the fleet key.
 
-    The recorded row only moves forward along the hash chain. A file that does not match the chain is left unchanged, as
-    evidence.
+    The file is only ever updated to a later row in the ledger's hash chain. If the file does not match the chain, it is
+    preserved as evidence.
     """
 
     def __init__(self, path: Path, key: bytes) -> None:
@@ -58,10 +58,10 @@ class HeadFile:
         return self._parse(text)
 
     def create(self, head: Head) -> None:
-        """Create the head file, unless it already exists.
+        """Create the head file, which records the ledger's newest row.
 
-        An existing file is rewritten only if the ledger is still empty, because the fleet key that signs the file may
-        have changed.
+        An existing file is left alone unless the ledger is still empty. In that case it is rewritten, because the
+        fleet's signing key may have changed.
 
         Raises:
             LedgerError: the file cannot be written.
@@ -74,7 +74,7 @@ class HeadFile:
             raise LedgerError(f"the ledger's head file {self.path} cannot be written: {error}") from error
 
     def advance(self, head: Head, hash_of_row: HashOfRow) -> None:
-        """Update the file to a newer row. Failures are only logged, because an outdated head file does no harm."""
+        """Record ``head`` as the ledger's newest row. Errors are only logged, because an outdated file is harmless."""
         try:
             with self._locked() as has_lock:
                 if has_lock and self._may_advance(head, hash_of_row):

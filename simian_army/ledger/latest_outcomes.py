@@ -66,7 +66,7 @@ def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tupl
     """Yield the latest JUDGED event for each combination of group, fault kind, outcome and cluster, oldest first.
 
     Each event is paired with data from the fault's INTENDED event: which workloads were tested, and where. Groups that
-    a fault affected indirectly are included. Dry runs, and outcomes that belong to no fault, are left out. Some older
+    a fault affected indirectly are included. Dry runs are left out, as are outcomes with no INTENDED event. Some older
     events may be yielded too, so callers must let later events override earlier ones.
 
     If ``embedded`` is True, yield events from the built-in demo servers instead of from real platforms.

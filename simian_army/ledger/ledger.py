@@ -99,7 +99,8 @@ class SqlLedger(Struct):
             listeners: called with each event after it is stored.
             check_key: reject a ledger whose newest row was written with another key. ``simian audit verify`` disables
                 this check so that it can report the row.
-            head: the head file. PostgreSQL needs one; for SQLite it defaults to a file next to the database.
+            head: the file that records the newest row's number and hash. It is required for PostgreSQL; for SQLite it
+                defaults to a file next to the database.
 
         Raises:
             LedgerError: the ledger cannot be opened, or was written by a newer version or with another fleet key.
@@ -174,7 +175,7 @@ class SqlLedger(Struct):
         the faults from ``since`` onwards. By default, ``since`` is 8 days before the event.
 
         Returns:
-            The stored event, or None and the verdicts that denied it.
+            ``(stored event, ())`` on success, or ``(None, denials)`` if the fault was denied.
 
         Raises:
             AlreadyThere: this event was stored before, and its fault has ended.
@@ -195,7 +196,7 @@ class SqlLedger(Struct):
         return self._announce(stored)[0], ()
 
     def attempts(self, since: datetime) -> Sequence[Attempt]:
-        """Return the faults that are active, began at or after ``since``, or failed and are awaiting analysis.
+        """Return all active faults, all failed faults awaiting analysis, and any others from ``since`` onwards.
 
         The oldest fault comes first. The test pods that resilience tests create are included only if they could not be
         removed.
@@ -205,7 +206,7 @@ class SqlLedger(Struct):
         return [attempt for attempt in attempts if attempt.kind != TEST_POD or attempt.phase is Phase.STUCK]
 
     def open_faults(self) -> Sequence[tuple[AuditEvent, Phase]]:
-        """Return the INTENDED event of each active fault with the fault's latest phase, oldest first."""
+        """Return each active fault's initial (``INTENDED``) event and current phase, oldest fault first."""
         query = """
         SELECT events.*, open_faults.phase AS latest
         FROM open_faults JOIN events ON events.seq = open_faults.seq ORDER BY events.seq
@@ -215,9 +216,9 @@ class SqlLedger(Struct):
         return [(from_row(row), Phase(row["latest"])) for row in rows]
 
     def stopped_groups(self) -> Collection[str]:
-        """Return the blocked groups, such as Deployments, which receive no faults until a failed run is analysed.
+        """Return the blocked groups, such as Deployments. Each gets no faults until its failed run is analysed.
 
-        The oldest ledger format does not track this, so the result is empty for such a ledger.
+        The oldest ledger format does not track blocked groups, so the result is empty for such a ledger.
         """
         with self.database.read() as connection:
             stopped = stopped_groups(connection) if connection.has_table("lines") else []
@@ -308,7 +309,7 @@ class SqlLedger(Struct):
         return [from_row(row) for row in sorted(rows, key=itemgetter("seq"))]
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
-        """Return the outcomes (JUDGED events) of the runs of the monkey named ``entry``.
+        """Return the fault outcomes (JUDGED events) from one monkey's runs. ``entry`` is the monkey's name.
 
         A run is included if it has an outcome in a ledger row with ``after < seq <= to``. All outcomes of such a run
         are returned, even those outside that range.
@@ -318,7 +319,7 @@ class SqlLedger(Struct):
         return [from_row(row) for row in rows]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return an upper bound on the row number of the last failed outcome of the monkey named ``entry``.
+        """Return a row number after which the ledger has no failed outcomes for the monkey named ``entry``.
 
         Return 0 if the monkey has never had a failed outcome.
         """
@@ -335,7 +336,7 @@ class SqlLedger(Struct):
         return [from_row(row) for row in rows]
 
     def last_seq(self, phase: str = "") -> int:
-        """Return the number of the newest event, or of the newest in one phase; 0 if there is none."""
+        """Return the sequence number of the newest event, or 0 if there is none. ``phase`` filters by event type."""
         with self.database.read() as connection:
             if phase:
                 return connection.value("SELECT max(seq) FROM events WHERE phase = :phase", phase=str(phase)) or 0
@@ -419,7 +420,7 @@ class SqlLedger(Struct):
         return stored
 
     def _announce(self, stored: tuple[AuditEvent, ...]) -> tuple[AuditEvent, ...]:
-        """Advance the head file to the last of the stored events, and pass each event to the listeners."""
+        """Write the last event's row number and hash to the ``.head`` file, and pass each event to the listeners."""
         if stored:
             self.head_file.advance(Head(stored[-1].seq, stored[-1].hash), self.hash_of_row)
         for event in stored:

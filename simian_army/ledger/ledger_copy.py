@@ -58,7 +58,7 @@ def copy_ledger(old: SqlLedger, new: SqlLedger, progress: Progress) -> Sequence[
 
 
 def _copy_head(old: SqlLedger, new: SqlLedger) -> None:
-    """Advance the head file of ``new`` to the head of ``old``, unless it is already further ahead."""
+    """Copy the head (the newest row's number and hash) from ``old`` to ``new``, unless ``new`` has a later one."""
     head = None
     with suppress(LedgerError):  # a tampered head file is already among the reported problems
         head = old.head_file.read()
@@ -102,7 +102,7 @@ def _read_page(connection: Connection, after: int) -> list[Row]:
 
 
 def _read_table(connection: Connection, name: str) -> list[Row]:
-    """Return all rows of a table, or no rows if the table is missing, as some are in the oldest ledger formats."""
+    """Return all rows of a table, or an empty list if the table does not exist. Older ledgers lack some tables."""
     columns = ", ".join(TABLES[name])
     return connection.rows(f"SELECT {columns} FROM {name}") if connection.has_table(name) else []  # noqa: S608 - the same
 

@@ -121,7 +121,7 @@ def read_subject_data(row: Row, column: str) -> IntentData:
 class FaultStep(Value):
     """The subset of an event that the fault tables store. It identifies the fault and what happened to it.
 
-    - ``awaits_outcome``: the event is the INTENDED event of a fault that will be judged.
+    - ``awaits_outcome``: the event starts a fault whose outcome will be recorded later.
     - ``is_bad``: the event reports a failed outcome for the fault.
     """
 
@@ -135,7 +135,7 @@ class FaultStep(Value):
 
 
 def step_of(event: AuditEvent) -> FaultStep:
-    """Extract the fields of an event that the derived fault tables need."""
+    """Reduce an event to the fields needed to update the ledger's fault tables."""
     awaits_outcome = event.phase is Phase.INTENDED and IntentData.of(event).awaits_outcome
     about = event.seq, event.run, event.target, event.phase, event.dry_run
     return FaultStep(*about, awaits_outcome, is_bad_outcome(event))
@@ -153,7 +153,7 @@ def add_hash(key: bytes, row: Row, seq: int, previous_hash: str) -> Row:
 
 
 def has_valid_hash(key: bytes, row: Row) -> bool:
-    """Return whether the row's hash matches its current content when computed with the fleet key."""
+    """Recompute the row's hash with the fleet key, and return whether it matches the stored hash."""
     return hmac.compare_digest(_compute_hash(key, row).encode(), str(row["hash"]).encode(errors="replace"))
 
 

@@ -87,7 +87,7 @@ LINES = (
         PRIMARY KEY (run, target)
     )""",
 )
-"""The outcomes table, which lists faults that have not been judged yet or have failed.
+"""The outcomes table, which lists failed faults and faults whose outcome is not known yet.
 
 A failure blocks further faults in its group until the run is analysed. ``seq`` is the row number of the INTENDED event,
 and ``judged`` is that of the JUDGED event, or 0 if there is none yet. Faults that predate this table are not listed.

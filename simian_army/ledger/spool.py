@@ -94,7 +94,7 @@ class FileSpool(Value):
     def _read_line(self, line: str, number: int) -> AuditEvent:
         """Parse one line of the spool file into an event.
 
-        If the line is damaged, return a STUCK event that warns that the result of a revert may have been lost.
+        A damaged line may have held the result of a revert, so it is returned as a ``STUCK`` event to warn the user.
         """
         try:
             return self._parse(line)

@@ -94,12 +94,12 @@ def _open(uri: str, timeout: float = 0) -> sqlite3.Connection:
 def _read_only_uri(file: Path) -> str:
     """Return the URI for reading a database. It may allow writes, so the caller must set ``PRAGMA query_only``.
 
-    SQLite needs two side files (``-wal`` and ``-shm``) even to read, so the URI uses:
+    SQLite needs two auxiliary files (``-wal`` and ``-shm``) even to read, so the URI uses:
 
     - ``mode=ro`` if the ``-wal`` file already exists.
-    - ``mode=rw`` if SQLite has to create the side files, because only a writable connection removes them on close.
-    - ``immutable=1`` if SQLite cannot create them, such as on a read-only volume. This promises that there are no
-      writers, which is true as long as the side files do not exist.
+    - ``mode=rw`` if SQLite has to create these files, because only a writable connection removes them on close.
+    - ``immutable=1`` if SQLite cannot create them, such as on a read-only volume. SQLite then assumes that there are no
+      writers, which is true as long as the auxiliary files do not exist.
     """
     uri = file.absolute().as_uri()
     if file.with_name(f"{file.name}-wal").exists():
@@ -127,7 +127,7 @@ def _keep_private(file: Path) -> None:
     """Create the ledger file with owner-only access, because the data for reverting a fault may include passwords.
 
     Version 0.1.0 made the file world-readable, so access for other users is removed from an existing file. Group
-    permissions are left alone. SQLite gives its side files the same mode.
+    permissions are left alone. SQLite gives its ``-wal`` and ``-shm`` files the same mode.
     """
     with suppress(OSError):  # SQLite reports any problem with the file, and another user may own it
         # O_EXCL never opens an existing file; closing one would release our other connections' locks

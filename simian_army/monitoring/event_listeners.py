@@ -56,7 +56,7 @@ class NotifyingSpool(Value):
         return self.spool.waiting()
 
     def add(self, *events: AuditEvent) -> None:
-        """Spool the events, and forward them to the listeners even if spooling fails."""
+        """Buffer the events in the spool file, and pass them to the listeners even if that write fails."""
         try:
             self.spool.add(*events)
         finally:
@@ -68,5 +68,5 @@ class NotifyingSpool(Value):
         return self.spool.read()
 
     def drop(self, size: int) -> None:
-        """Remove spooled events, given the ``size`` that ``read`` returned."""
+        """Remove the events that have been read from the spool. Pass the ``size`` that ``read`` returned."""
         self.spool.drop(size)

@@ -1,4 +1,4 @@
-"""The agent's health endpoints, and the heartbeat file used by processes that have no endpoints."""
+"""Report process health through the agent's HTTP endpoints or, without an HTTP server, through a heartbeat file."""
 
 from __future__ import annotations
 

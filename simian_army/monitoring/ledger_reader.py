@@ -24,8 +24,8 @@ class LedgerReader(Struct):
     """Polls the ledger and passes the results to callbacks.
 
     Args:
-        on_attempts: called on each read with the active faults, plus any faults whose failed outcome must be analysed
-            before their workload can be targeted again.
+        on_attempts: called on each read with the faults that are active, or that caused a failure and are blocking
+            further faults on their workload until the failure is analysed.
         on_event: called with each new event while this agent is the leader, including events that this process wrote.
         is_leader: returns whether this agent is the leader.
         head_log: logs the ledger's newest row; None outside an agent.
@@ -91,7 +91,7 @@ class LedgerReader(Struct):
 
 
 class HeadLog(Struct):
-    """Logs the newest ledger row's number and hash at most once per ``interval``, or never if the interval is 0.
+    """Logs the number and hash of the ledger's last row, at most once per ``interval`` (0 disables logging).
 
     With these logs, `simian audit verify --hash` can later detect that the ledger was replaced by an older copy.
     """

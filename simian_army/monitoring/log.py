@@ -52,7 +52,7 @@ def configure(stream: TextIO | None = None, *, as_json: bool | None = None) -> N
 
 
 class _JsonHandler(logging.Handler):
-    """Writes log records from libraries. It must not raise, because that would abort the library's work."""
+    """Writes libraries' log records as JSON. It must not raise: the exception would propagate into the library."""
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
@@ -84,7 +84,7 @@ def log_event(event: AuditEvent) -> None:
 
 
 def denials_text(event: AuditEvent) -> str:
-    """Return one line that explains why a run skipped targets; empty unless the event is the run's DENIED summary."""
+    """Explain in one line why a run skipped targets. The result is empty unless the event summarises denials."""
     data = SummaryData.of(event)
     if event.phase is not Phase.DENIED or not data.is_summary:
         return ""

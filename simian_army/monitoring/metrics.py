@@ -49,7 +49,7 @@ NEVER_OF_A_FAULT = frozenset(
 )
 """The ledger event types (phases), such as HALTED, that are never about a particular fault.
 
-Their counters are initialized only once per monkey, instead of once for each fault kind as well.
+Their counters are initialized per monkey. Those of other event types are also initialized per fault kind.
 """
 
 SHORT_STEPS = (0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
@@ -130,7 +130,7 @@ class Metrics:
             self._counters["outcomes"].labels(outcome)
 
     def begin(self, faults: Mapping[str, Iterable[str]], guards: Iterable[str]) -> None:
-        """Initialize every counter to 0, because Prometheus's ``increase`` misses the event that starts a series.
+        """Initialize every counter to 0, because PromQL's ``increase()`` would otherwise miss the first increment.
 
         ``faults`` maps each monkey to its fault kinds.
         """
@@ -198,7 +198,7 @@ class Metrics:
             yield from _read_agent_status(self.agent_status, self._monkey_label)
 
     def _bounded(self, labels: FaultLabels) -> FaultLabels:
-        """Return the labels, with ``fault`` replaced by ``other`` if that label already has too many distinct values.
+        """Limit the cardinality of the ``fault`` label by replacing excess values with ``other``.
 
         The workload labels need no such limit, because the safety budgets restrict how many workloads can be affected.
         """

@@ -97,7 +97,7 @@ class ProbeServer(Value):
 
     @property
     def key(self) -> tuple[str, str]:
-        """The cache key for responses. It includes ``login``, because one URL can serve several tenants."""
+        """The cache key for responses. It also names the credentials, because one URL can serve several tenants."""
         return self.url, self.login
 
     @property
@@ -130,7 +130,7 @@ class ProbeServer(Value):
         return self._exchange("POST", self._with_query(""), json.dumps(body).encode(), "application/json")
 
     def said(self, text: str) -> str:
-        """Return the server's text for use in a message: on one line, truncated, and with secrets redacted."""
+        """Sanitise response text for use in a message: redact secrets, collapse it to one line and truncate it."""
         return one_line(self.credentials().mask(text), SHOWN)
 
     def error(self, reply: ProbeResponse, text: str) -> PlatformError:

@@ -44,8 +44,8 @@ class LedgerWarning(Value):
 class WarningWriter(Struct):
     """Writes recovery warnings to the ledger, without duplicates.
 
-    A platform may report stale data just after a change, so warnings about a recently changed target are skipped.
-    ``settle`` is the length of that grace period, measured from the target's latest ledger event other than a finding.
+    A platform may report stale data just after a change, so warnings about a target are skipped for a grace period
+    (``settle``) after its latest ledger event. Findings, such as these warnings, do not restart that period.
     """
 
     ledger: Ledger
@@ -57,7 +57,7 @@ class WarningWriter(Struct):
     _recently_changed: frozenset[str] | None = None
 
     def write(self, warning: LedgerWarning) -> None:
-        """Write the warning as a finding of severity ``error``. If the ledger is down, the next scan tries again."""
+        """Record the warning as an ``error`` finding. If the ledger is down, the next recovery scan tries again."""
         with suppress(LedgerError):
             if warning.key in self._written or (warning.target and self._changed_recently(warning.target)):
                 return
@@ -76,7 +76,7 @@ class WarningWriter(Struct):
             self._write_once(self._unreadable[subject], "warning")
 
     def readable(self, subject: str) -> None:
-        """Record a successful read, so that the next failure produces a new warning."""
+        """Record that ``subject`` was read successfully, so that the next failure to read it produces a new warning."""
         self._unreadable.pop(subject, None)
 
     def targets_listed(self) -> None:

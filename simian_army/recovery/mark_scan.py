@@ -25,7 +25,10 @@ from simian_army.recovery.ledger_warnings import LedgerWarning
 from simian_army.recovery.orphans import MARK, FaultStatus, OrphanedFault, Orphans, run_of_mark
 
 MarkedTarget: TypeAlias = tuple[Target, Mark | None]
-"""A target and its fault mark. The mark is None if its signature is not valid for this fleet and target."""
+"""A target and its mark (the signed record of its active fault).
+
+The mark is None if its signature is not valid for this fleet and target.
+"""
 
 
 class ScanStart(Value):
@@ -44,14 +47,16 @@ class ScanStart(Value):
 class MarkScan(Value):
     """Finds leftover faults by the marks (signed records) that they left on their targets.
 
-    A mark is trusted only if it was signed with the configured key and fleet name, and for that particular target.
+    A mark is trusted only if its signature matches the configured key, the fleet's name and the marked target.
     """
 
     platforms: Mapping[str, Platform]
     orphans: Orphans
 
     def revert_orphans(self, start: ScanStart) -> int:
-        """Revert orphaned faults that are found through their marks, and return the count. Warn about invalid marks.
+        """Scan targets for the marks that faults leave on them, and revert any orphaned faults.
+
+        Return the number of orphaned faults. An invalid mark causes a warning.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -83,7 +88,7 @@ class MarkScan(Value):
         return marked_targets
 
     def _revert_if_orphan(self, target: Target, mark: Mark, start: ScanStart) -> bool:
-        """Revert the fault that left this mark, unless the ledger shows that it has ended or is being handled."""
+        """Revert the fault recorded in ``mark``, unless the ledger shows that the fault is over or being handled."""
         history = self.orphans.history((mark.run, target.id), start.last_seq)
         if history.changing or history.status in (FaultStatus.OPEN, FaultStatus.CLOSED):
             return False

@@ -37,7 +37,7 @@ The value is stored in the ``by`` field of the ADOPTED event, which is written w
 
 
 class OrphanedFault(Value):
-    """A leftover fault that needs reverting, even though the ledger does not list it as active.
+    """A leftover fault that must be reverted but is not listed as active in the ledger.
 
     ``by`` is how the fault was found (through a mark or a watchdog record), and ``why`` is the reason to revert it.
     """
@@ -74,7 +74,10 @@ class FaultHistory(Value):
 
 
 class Orphans(Value):
-    """Checks the ledger history of leftover faults, and hands orphans to the ``FaultHolder`` to revert immediately."""
+    """Handles orphans: leftover faults that the ledger does not list as active.
+
+    It looks up each fault's history in the ledger, and passes orphans to the ``FaultHolder`` for an immediate revert.
+    """
 
     context: EngineContext
     fault_holder: FaultHolder
@@ -84,7 +87,7 @@ class Orphans(Value):
         """Look up a fault's status in the ledger, by its ``(run id, target id)``.
 
         ``last_seq`` is the ledger's latest sequence number when the recovery scan began. If the fault has any later
-        events, the result has ``changing`` set.
+        events, the result's ``changing`` field is True.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -121,7 +124,7 @@ class Orphans(Value):
 
 
 def fault_status(events: Iterable[AuditEvent]) -> FaultStatus:
-    """Derive a fault's status from the ordered events of one run on one target."""
+    """Derive a fault's status from its ledger events, which must be in chronological order."""
     began = seen = reverted = False
     end_phase: Phase | None = None
     for event in events:
@@ -145,14 +148,14 @@ def _proves_effect(event: AuditEvent) -> bool:
 
 
 def run_of_mark(mark: Mark) -> Run:
-    """Build a placeholder ``Run`` from a fault mark, which stores the run's id but none of its other details."""
+    """Build a placeholder ``Run`` from a fault's annotation or tag (``mark``), which identifies the run only by id."""
     return Run(mark.run, "", mark.deadline, "")
 
 
 def _as_recorded(orphan: OrphanedFault, history: FaultHistory) -> OrphanedFault:
-    """Return the orphaned fault, updated with the details and monkey name that the ledger recorded for it.
+    """Return a leftover fault (``orphan``), updated with its details and monkey name from the ledger.
 
-    If the ledger has no matching entry, the orphan keeps the details from its mark or watchdog record.
+    If the ledger has no matching entry, return ``orphan`` unchanged.
     """
     if history.intent is None:
         return orphan

@@ -1,4 +1,4 @@
-"""Revert faults that are known only from a watchdog record, and delete the records of finished faults."""
+"""Scan the watchdog's records: revert faults that are not tracked elsewhere, and delete records of finished faults."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class RecordScan(Value):
         """Revert the orphaned faults in these watchdog records, and return how many there were.
 
         ``known`` holds the ``(run id, target id)`` of the faults to skip: those that this process is handling or that
-        are active in the ledger. ``last_seq`` is the ledger's latest sequence number when the scan began.
+        are active in the ledger. ``last_seq`` is the number of the newest ledger row at the start of the scan.
 
         Raises:
             LedgerError: the ledger cannot be read.

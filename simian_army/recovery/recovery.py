@@ -86,10 +86,10 @@ class Recovery(Struct):
             return self._scan(seen_twice=True)
 
     def settle(self) -> None:
-        """Wait briefly for leftover faults that are about to end, so that they do not block the next injection.
+        """Wait briefly for faults that are about to end, so that they do not block the next injection.
 
         The safety guards count a fault as active until the ledger records its end. A fault is about to end if the last
-        scan decided to end it, or if its workload has already recovered.
+        scan for abandoned faults decided to end it, or if its workload has already recovered.
         """
         clock = self.context.clock
         ending = self._ending | {held.key for held in self.fault_holder.open() if self._has_recovered(held)}

@@ -32,7 +32,7 @@ class UninstallError(SimianError):
 class Uninstaller(Value):
     """Removes one fleet (an installation of Simian Army). An interrupted removal can safely be run again.
 
-    - ``leftover_finders``: functions that look for objects that faults left behind, such as backups of Secrets. Each
+    - ``leftover_finders``: functions that find objects left behind by faults, such as backups of Secrets. Each
       returns messages that describe the objects and what to do with them.
     - ``reports``: the fleet's policy reports, which are deleted too; None if the fleet writes none.
     - ``has_game_days``: true if teams may have created GameDay resources, which are not deleted.

@@ -57,7 +57,7 @@ class FoundFaults(Value):
 
 
 class RevertedFault(Value):
-    """A fault and the result of the last attempt to revert it, which succeeded if ``proof.holds``."""
+    """A fault and the result of the last attempt to revert it. ``proof.holds`` is True if the attempt succeeded."""
 
     orphan: OrphanedFault
     proof: Evidence
@@ -99,8 +99,8 @@ class LedgerlessRevert(Value):
     def find(self, run: str = "") -> FoundFaults:
         """Find active faults through the watchdog's records and the marks (such as annotations or tags) on targets.
 
-        If a fault has both, its record is used. A fault that has only a long-expired mark (see ``OLD``) is omitted, and
-        a warning is added to the result's ``doubts`` instead.
+        If a fault has both, its record is used. If it has only a mark, and its deadline passed more than a day ago, it
+        is reported as a warning in ``FoundFaults.doubts`` instead of as an active fault.
 
         Pass a run ID as ``run`` to get only that run's faults, however old their marks are.
         """

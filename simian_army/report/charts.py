@@ -17,7 +17,7 @@ from simian_army.results.measurements import STAGES, Sample, values_in
 
 WIDTH, HEIGHT = 1000, 100
 MOST_POINTS = 400
-"""The maximum number of samples to draw. Longer series are reduced to the extremes of each interval."""
+"""The maximum number of samples to draw. Longer series are downsampled, preserving peaks and dips."""
 
 
 class Axis(Value):
@@ -70,7 +70,7 @@ class Scale(Value):
 
 
 class Plot(Value):
-    """A chart, with the labels at the top and bottom of its y-axis. The labels are empty if the chart has no values."""
+    """A chart. ``top`` and ``bottom`` label the ends of its y-axis, and are empty if there is no data."""
 
     svg: Element
     top: str = ""
@@ -239,7 +239,7 @@ def _planned_end(fault: InjectedFault) -> float:
 
 
 def lasted(fault: InjectedFault) -> str:
-    """Describe when a fault was active, for use as the alternative text of its bar."""
+    """Return the alt text for a fault's bar in a chart. The text states when the fault was active."""
     if not fault.is_held:
         seconds = fault.recovery_seconds
         recovered = "no recovery observed" if seconds is None else f"recovered after {seconds:g} s"

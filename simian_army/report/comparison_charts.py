@@ -1,4 +1,4 @@
-"""Draw charts that compare affected with unaffected pods or instances, or a new release with earlier ones."""
+"""Draw charts that compare metrics between releases, or between affected and unaffected pods or instances."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Lines(Value):
 
 
 class Chart(Value):
-    """An SVG chart with its axis labels: the top and bottom of the y-axis, and the x-axis from left to right."""
+    """An SVG chart. ``highest`` and ``lowest`` label the y-axis; ``labels`` run along the x-axis, left to right."""
 
     svg: Element
     highest: str
@@ -38,7 +38,7 @@ class Chart(Value):
 
 
 def comparison_axis(judgement: Judgement, faults: Sequence[InjectedFault]) -> Axis | None:
-    """Return the time axis for charts of affected and unaffected pods or instances, or None if there is no data.
+    """Return the time axis for charts that compare the affected and control groups, or None if there is no data.
 
     The period before the first fault is trimmed so that it takes up at most half of the axis.
     """
@@ -91,9 +91,9 @@ def release_chart(name: str, lines: Lines, labels: Sequence[str]) -> Chart:
 
 
 def loss_chart(metric: Metric, loss: Loss) -> Chart:
-    """Draw a metric's cumulative regression after each release, with its confidence interval and the limit.
+    """Plot a metric's total change over successive releases, with its confidence interval and the allowed limit.
 
-    A dot marks the release at which the regression exceeded the limit.
+    A dot marks the release at which the total exceeded the limit.
     """
     unchanged, limit = in_units(metric, 0.0), in_units(metric, margin(metric))
     names = [loss.since, *(point.release for point in loss.line)]

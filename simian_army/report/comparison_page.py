@@ -1,4 +1,4 @@
-"""Write the comparison of two releases as an HTML or JSON page, starting with the verdict and the worst metrics."""
+"""Report the comparison of two releases as HTML or JSON, starting with the verdict and the worst metrics."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ DATES = (datetime(1980, 1, 1, tzinfo=UTC).timestamp(), datetime(9000, 1, 1, tzin
 class Summed(Value, omit_defaults=True):
     """A metric's total change over a series of releases, as shown on the comparison page. The fields match ``Loss``.
 
-    ``since`` names the release that the change is measured from. It is empty if that is the baseline release.
+    ``since`` names the release that the change is measured from. An empty string means the baseline release.
     """
 
     status: MetricStatus

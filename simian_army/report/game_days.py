@@ -29,7 +29,7 @@ EXPECTED = {
 
 
 def read_game_day(log: GameDayLog, events: Sequence[AuditEvent], fleet: str) -> Report:
-    """Build a game day's report from the ledger events whose run id is the game day's id.
+    """Build a game day's report. ``events`` are the ledger events recorded under the game day's own id.
 
     Raises:
         LedgerError: the runs of the game day's steps cannot be read.
@@ -139,8 +139,7 @@ def _which_try(day: GameDayProgress, progress: StepProgress) -> str:
 def _set_aside(found: Section) -> Section:
     """Adjust the report section of a game day step that was skipped, or of an attempt that was later repeated.
 
-    Its inconclusive checks are marked as skipped, so that they do not count towards the result, and its suggested next
-    steps are removed.
+    Mark inconclusive checks as skipped, so that they do not count towards the result. Also remove the section's advice.
     """
     checks = tuple(replace(each, status="skipped") if each.status == "inconclusive" else each for each in found.checks)
     return replace(found, checks=checks, advice=())
@@ -149,7 +148,7 @@ def _set_aside(found: Section) -> Section:
 def _as_wanted(found: Section, result: Result) -> Section:
     """Adjust a step's report section so that an expected denial or a dry run does not look like a problem.
 
-    If the step went as expected without injecting a fault, its suggested next steps are removed, and expected denials
+    If the step went as expected without injecting a fault, the follow-up advice is removed, and expected denials
     are shown as passed checks. Any other section is returned unchanged.
     """
     if result.state != DONE or found.faults:

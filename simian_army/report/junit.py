@@ -54,8 +54,8 @@ def _properties(run: Section, report: Report) -> Iterator[tuple[str, str]]:
 def write_period(report: PeriodReport) -> str:
     """Render a period's report as JUnit XML, with a test case for each workload.
 
-    Recurring problems, open remedies and untested workloads appear as skipped test cases, so that they are visible but
-    do not fail a pipeline.
+    Recurring problems, outstanding fixes and untested workloads appear as skipped test cases, so that they are visible
+    but do not fail a pipeline.
     """
     checks = [CheckResult(workload.name, workload.status, workload.result) for workload in report.workloads]
     came_back = [

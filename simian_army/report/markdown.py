@@ -74,7 +74,7 @@ def write_report(report: Report) -> str:
 
 
 def write_period(report: PeriodReport) -> str:
-    """Render a time period's report as Markdown, with a table of workloads and each failure's causes and fixes."""
+    """Render a ``PeriodReport`` as Markdown, including a table of workloads and the causes and fixes of failures."""
     rows = ((w.name, w.result, w.tests, w.clean, w.bad, w.inconclusive, w.latest.date()) for w in report.workloads)
     heads = ("target", "last result", "tests", "passed", "failed", "inconclusive", "last test")
     return _join(

@@ -338,7 +338,8 @@ class Occurrence(Value):
 class Recurrence(Value):
     """A problem seen in several runs.
 
-    It is either a repeated ``cause``, or the repeated ``failure`` of one workload under the same kind of fault.
+    ``same`` is ``cause`` if the runs share a cause, or ``failure`` if one workload failed repeatedly under the same
+    kind of fault.
     """
 
     same: Literal["cause", "failure"]

@@ -93,7 +93,7 @@ class WorkloadTests(Struct):
 
 
 def read_period(ledger: SqlLedger, since: datetime, until: datetime, fleet: str, cluster: str = "") -> PeriodReport:
-    """Build the report of all faults since ``since``, excluding dry runs, and verify the ledger rows of that period.
+    """Build a report of the faults from ``since`` onwards, excluding dry runs, and verify that part of the ledger.
 
     ``cluster`` is a cluster uid, and defaults to the cluster of the latest fault. Workloads in other clusters are
     listed separately, and their names include the cluster.
@@ -236,7 +236,7 @@ def _unreadable(ledger: SqlLedger, since: datetime) -> str:
 
 
 def _follow_ups(open_remedies: Sequence[Cause], came_back: Sequence[Recurrence]) -> str:
-    """Return sentences that count recurring problems and open remedies; empty if there are neither."""
+    """Report how many problems have recurred and how many fixes are outstanding; empty if both counts are 0."""
     same = Counter(each.same for each in came_back)
     counts = {
         "Recurring causes": same["cause"],
@@ -262,7 +262,7 @@ def _advice(workloads: Sequence[Workload], open_remedies: Sequence[Cause]) -> It
 
 
 def _evidence(ledger: SqlLedger, since: datetime) -> LedgerRows:
-    """Check that the ledger rows written from ``since`` onwards are unmodified, and return their range and the result.
+    """Check the ledger rows from ``since`` onwards for tampering. Return the range of rows checked and the result.
 
     Older rows are skipped, because they are outside the report and verification takes a minute per million rows.
     """

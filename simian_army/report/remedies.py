@@ -21,7 +21,9 @@ from simian_army.results.faults import outcome_word
 from simian_army.results.record import ROLLOUT
 
 DONE = "remedy-done"
-"""The rule name and key prefix of the ledger event that is written when a user marks a planned fix as done.
+"""Identifies the ledger event that is written when a user marks a planned fix as done.
+
+This value is used both as the event's rule name and as the prefix of its key.
 
 The event is stored as a finding (FOUND). Storing it as an analysis (ANALYSED) would have the side effect of unblocking
 the workloads that failed in the run.
@@ -49,7 +51,7 @@ def is_follow_up(event: AuditEvent) -> bool:
 def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
     """Return the failure causes that users recorded for a run, given the run's events in chronological order.
 
-    The causes are numbered from 1, in a single sequence even if the run was analysed more than once. A cause that is
+    Causes are numbered from 1, and the numbering continues if the run is analysed again. A cause that is
     entered again while its remedy (planned fix) is still open is listed only once.
     """
     causes: list[Cause] = []
@@ -81,7 +83,10 @@ def read_causes(ledger: SqlLedger) -> CausesByRun:
 
 
 def same_causes(causes: CausesByRun, since: datetime) -> Iterator[Recurrence]:
-    """Yield each cause that was recorded for several runs, if it was last recorded at or after ``since``."""
+    """Yield each root cause that users have recorded for more than one failed run.
+
+    A cause is skipped if it last recurred before ``since``.
+    """
     by_text = defaultdict[str, dict[str, list[Cause]]](dict)
     for cause in sorted((cause for found in causes.values() for cause in found), key=lambda cause: cause.at):
         by_text[_comparable(cause.why)].setdefault(cause.run, []).append(cause)

@@ -39,7 +39,7 @@ def failure_chart(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: A
 
 
 def time_chart(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: Axis) -> Plot:
-    """Draw the median and the slowest response time of each second."""
+    """Plot the median and maximum response times at one-second intervals."""
     seconds = [second for second in seconds_of(probe) if second.median is not None]
     limits = [] if probe.measured[-1].high is None else [probe.measured[-1].high]
     scale = Scale.around([second.slowest for second in seconds], limits)

@@ -224,7 +224,7 @@ def _planned(events: Sequence[AuditEvent], faults: Sequence[InjectedFault]) -> s
 
 
 def _is_open(record: RunRecord) -> bool:
-    """Return True if a fault has not ended or is awaiting approval."""
+    """Return True if any of the run's faults is still active or is awaiting approval."""
     return bool(record.pending) or any(fault.ended is None for fault in record.injected)
 
 

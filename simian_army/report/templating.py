@@ -1,4 +1,4 @@
-"""Render the templates in ``templates/``, and other packages' templates that extend them. All values are escaped."""
+"""Render the Jinja templates in ``templates/``, escaping all values. Other packages can extend these templates."""
 
 from __future__ import annotations
 

@@ -127,7 +127,8 @@ def write_coverage(fleets: Sequence[Coverage]) -> str:
 def _facts(report: Report) -> Mapping[str, str]:
     """Return the key facts for the top of a report.
 
-    These are the plan, who started the run, when it ran, the recovery time, and whether the faults were reverted.
+    They cover what was planned, who started the run, when it ran, the recovery time, and whether the faults were
+    reverted.
     """
     faults = [fault for run in report.runs for fault in run.faults]
     return {
@@ -221,7 +222,7 @@ def _probe_rows(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: Axi
 
 
 def _compared(run: Section, metrics: Sequence[MetricResult]) -> Figure | None:
-    """Return a figure that compares affected with unaffected pods or instances on these metrics.
+    """Return a figure that compares these metrics between the affected group and the control group.
 
     Return None if no values were stored.
     """

@@ -139,7 +139,7 @@ def samples_of(probe: MeasuredProbe) -> list[Sample]:
 def result_text(probe: MeasuredProbe) -> str:
     """Describe a probe's result, followed by the reason if the probe did not pass.
 
-    The text also notes if the probe is configured to tolerate failures.
+    A note is added if the probe's failures are tolerated.
     """
     return ": ".join(filter(None, result_parts(probe)))
 

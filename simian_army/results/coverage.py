@@ -78,7 +78,7 @@ class WorkloadCoverage(Value):
 
     ``id`` is the workload's full name, such as ``shop/Deployment/web``, and ``name`` is the short form ``shop/web``.
 
-    ``cells`` has the state of each test and fault that applies to the workload. ``monkeys`` lists the monkeys that may
+    ``cells`` has one table cell for each applicable test or fault. ``monkeys`` lists the monkeys that may
     select the workload.
     """
 
@@ -149,7 +149,7 @@ class Coverage(Value):
         return replace(self, workloads=rows)
 
     def totals_json(self) -> dict[str, Any]:
-        """Return the counts of tested, opted-in and not opted-in workloads, for JSON output."""
+        """Return the totals for JSON output: how many workloads were tested, have opted in, and have not opted in."""
         opted_in = self.opted_in
         return {"tested": self.tested, "opted_in": opted_in, "not_opted_in": len(self.workloads) - opted_in}
 
@@ -177,7 +177,10 @@ def cell_of(test: str, results: Sequence[PastResult], workload: Target, now: dat
 
 
 def cells_of_tests(tests: WorkloadTests, workload: Target, now: datetime) -> dict[str, Cell]:
-    """Return the coverage cell of each attempted resilience test. All dependency tests share one cell."""
+    """Return a cell of the coverage table for each resilience test that was attempted on the workload.
+
+    The results of all dependency tests are merged into one cell.
+    """
     found: dict[str, list[Cell]] = {}
     for past in tests.latest.values():
         found.setdefault(past.test.name, []).append(_cell_of_test(past, workload, now))
@@ -188,8 +191,8 @@ def cells_of_tests(tests: WorkloadTests, workload: Target, now: datetime) -> dic
 def open_weaknesses(tests: WorkloadTests | None, faults: Mapping[str, Sequence[PastResult]]) -> Iterator[Weakness]:
     """Yield a workload's unresolved weaknesses.
 
-    First come the weaknesses that resilience tests found. Then there is one for each fault kind whose latest result on
-    this workload was a failure, ignoring inconclusive results.
+    Weaknesses found by resilience tests come first. In addition, a fault kind is reported as a weakness if its latest
+    conclusive result on this workload was a failure.
     """
     for each in tests.open_weaknesses if tests else ():
         weakness, past = each.weakness, each.found
@@ -212,7 +215,7 @@ def _cell_of_test(past: PastTest, workload: Target, now: datetime) -> Cell:
 
 
 def _latest_conclusive(results: Sequence[PastResult]) -> PastResult | None:
-    """Return the latest pass or failure. If a run passed on one pod and failed on another, the failure wins."""
+    """Return the latest passed or failed result. If that run had both, on different pods, return the failed one."""
     conclusive = [result for result in results if result.word in TESTED]
     same_run = [result for result in conclusive if result.run == conclusive[-1].run]
     return min(same_run, key=lambda result: result.word != "failed", default=None)

@@ -18,10 +18,10 @@ from simian_army.results.model import REFUSED, Result, sentence
 from simian_army.results.record import RunRecord
 
 NAMED = 3
-"""The maximum number of targets or denials that a result's reason lists by name."""
+"""The maximum number of targets or denials to name when explaining a run's result."""
 
 GAPS_NAMED = 20
-"""The maximum number of unreadable namespaces, regions or servers that a result's reason lists by name."""
+"""The maximum number of names in a message that lists unreadable namespaces, regions or servers."""
 
 STATES: Mapping[str, str] = {"prove": "untested", "proved": "proved", "exempt": "exempt"}
 """Maps a finding's state to its display label, for the states that do not count as problems.
@@ -122,7 +122,7 @@ def nothing_selected_text(run: RunRecord) -> str:
 
 
 def _without_fault(run: RunRecord) -> Mapping[str, str]:
-    """Map the name of each target whose fault was denied or is awaiting approval to an explanation."""
+    """Return an explanation for each fault that was denied or is awaiting approval, keyed by target name."""
     waiting = {name: f"waiting for approval: {command}" for name, command in run.pending.values()}
     return {**denials(run), **waiting}
 
@@ -154,7 +154,7 @@ def findings_text(states: Iterable[str]) -> str:
 
 
 def unchanged_texts(counts: Mapping[str, int]) -> list[str]:
-    """Format the numbers of untested, proved and exempt findings, as in ``["1 untested", "2 exempt"]``.
+    """Format the number of findings in each state that is not a problem, as in ``["1 untested", "2 exempt"]``.
 
     Other keys in ``counts`` are ignored, and so are counts of zero.
     """

@@ -80,7 +80,7 @@ def _harm(fault: FaultRecord) -> Problems:
 
 
 def _who_did_not_recover(fault: FaultRecord, judged: AuditEvent) -> str:
-    """Return the reason why a test failed, prefixed with the names of any workloads that did not recover."""
+    """Explain why a fault's outcome is a failure, starting with the names of any workloads that did not recover."""
     detail = detail_of(judged)
     if fault.judgement.coded_detail.code is not Code.NOT_RECOVERED:
         return detail
@@ -124,7 +124,7 @@ _PROBLEMS: Sequence[tuple[Word, Callable[[FaultRecord], Problems]]] = (
 
 
 def _success(fault: FaultRecord) -> str:
-    """Explain a fault's passing result: how long the fault lasted, and how quickly its target recovered."""
+    """Summarise a fault test that passed: how long the fault lasted, and how quickly the target recovered."""
     held = f"{held_text(fault)}; " if fault.is_held else ""
     seconds = fault.recovery_seconds
     recovered = "" if seconds is None else f"recovered after {seconds:g} s: "

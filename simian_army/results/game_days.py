@@ -83,7 +83,7 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def _why_no_proof(run: RunRecord) -> str:
-    """Explain why a game day step's fault does not count as denied; empty if a guard did deny it.
+    """Check that a guard denied a game day step's fault. Return an empty string if so, or else an explanation.
 
     A fault that was blocked only by a halt (an emergency stop) does not count as denied.
     """
@@ -130,7 +130,7 @@ def _halts(run: RunRecord) -> list[Reason]:
 
 
 def ended_step_result(state: str, reason: str, run: RunRecord) -> Result:
-    """Return a step's stored result, plus anything that happened afterwards, such as a late recovery."""
+    """Return the stored result of a game day step, with notes on later events such as a delayed recovery."""
     found = run_result(run)
     if not state:  # the step has not ended
         return found

@@ -82,7 +82,7 @@ def read_test_results(ledger: SqlLedger, cluster: str, *, embedded: bool) -> Map
 def read_denials(
     ledger: SqlLedger, since: datetime, cluster: str, temporary: Container[str], *, embedded: bool
 ) -> Mapping[tuple[str, str], Denial]:
-    """Return the latest reason why a guard denied a fault, for each ``(workload, monkey)`` pair.
+    """Return the time and reason of the most recent guard denial for each ``(workload, monkey)`` pair.
 
     If several guards denied the same fault, only one reason is returned. The guards in ``temporary`` have the lowest
     priority, because they block faults only for a while.

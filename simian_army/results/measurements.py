@@ -23,7 +23,7 @@ STAGES: Sequence[Stage] = ("before", "during", "after")
 SteadyStateResult: TypeAlias = Literal["held", "broken", "inconclusive"]
 
 JUDGE = "judge"
-"""The probe name used to record the metric comparison between affected and unaffected pods or instances."""
+"""The comparison of the affected and control groups' metrics is recorded as a probe with this name."""
 
 WORST: Sequence[SteadyStateResult] = ("broken", "inconclusive", "held")
 """The possible steady-state results, from worst to best.
@@ -88,7 +88,7 @@ class Measurement(Value):
     - ``unit``: the unit of the values, such as ``ms``; empty if they have none.
     - ``tolerated``: if true, failures are recorded, but neither end the fault nor affect the result.
     - ``detail``: the description of the last failed sample, or else the last missing one; empty if there was neither.
-    - ``requests``: the requests behind the samples, second by second. A sample's value is their median response time.
+    - ``requests``: per-second statistics for the probe's requests. Each sample is then a median response time.
     """
 
     probe: str
@@ -117,7 +117,7 @@ class Conclusion(Value):
     - ``probes``: the result of each probe.
     - ``judge``: the comparison of affected and unaffected pods or instances, if any, as the fields of a ``Judgement``
       (see simian_army/judge/model.py). It includes the data needed to plot each metric over time.
-    - ``requests``: the totals of each probe that sent requests.
+    - ``requests``: request statistics for each probe that sent traffic.
     """
 
     result: SteadyStateResult
@@ -151,7 +151,7 @@ class GroupComparison(Protocol):
 
 
 def to_data(value: Measurement | Conclusion) -> dict[str, Any]:
-    """Convert a measurement or conclusion to the data of a ledger event."""
+    """Serialize a steady-state measurement or result for storage in a ledger event."""
     data: dict[str, Any] = msgspec.to_builtins(value)
     return data
 
@@ -183,7 +183,7 @@ def conclusion_of(data: Json) -> Conclusion:
 def values_in(measured: Sequence[Measurement], stage: Stage) -> str:
     """Summarise a probe's values in one stage of a run, for example ``12 to 40 ms``.
 
-    If the probe failed in any stage, count this stage's failures instead, for example ``2 of 15 failed``.
+    If the probe failed at any point in the run, return the stage's failure count instead, such as ``2 of 15 failed``.
     """
     samples: list[Sample] = [sample for item in measured if item.stage == stage for sample in item.samples]
     if not samples:

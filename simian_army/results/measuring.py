@@ -1,4 +1,4 @@
-"""Record the probe results of one run or game day step, and conclude whether its steady state held."""
+"""Record the probe results of one run or game day step, and determine whether the steady state held."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ Most rate limits reset within this time.
 """
 
 SAVE_EVERY = 10.0
-"""Seconds between writes of samples to the ledger. A killed process loses the samples since the last write."""
+"""How often samples are saved to the ledger, in seconds. Unsaved samples are lost if the process is killed."""
 
 BASELINE_HINT = "run Simian Army inside the cluster, and check network policies, the service mesh and authentication"
 
@@ -61,7 +61,7 @@ class ProbeRecord(Struct):
     - ``broken``, ``unknown``: descriptions of the first failure and of the first missing result. Results from the grace
       period, in which the probe is allowed to fail, do not count.
     - ``unsaved``: for each stage, the samples that have not been written to the ledger, and a description of the last
-      failure among them. If none failed, it describes the last missing result.
+      failure among them. If no sample failed, the last missing result is described instead.
     - ``unsaved_requests``: the request statistics for those samples.
     - ``bad_in_a_row``: the number of failures since the probe last passed.
     - ``was_late``: true if the probe failed during its grace period.
@@ -127,8 +127,8 @@ class SteadyStateRecord(Struct):
     - ``comparison``: compares the metrics of affected and unaffected pods or instances.
     - ``streams``: the request senders for the HTTP probes, by probe name. They are created when the pre-fault baseline
       is measured, so a run that only monitors a rollout has none.
-    - ``causes``: maps each probe that sends requests to a workload's Service to the faults (as target ids) that affect
-      that Service. If the probe fails, only those faults are reverted and marked as failed.
+    - ``causes``: for each probe that sends requests to a Service, the target ids of the faults that affect that
+      Service. If the probe fails, only those faults are reverted and marked as failed.
     """
 
     run: Run
@@ -142,7 +142,7 @@ class SteadyStateRecord(Struct):
     _last_save: float | None = None
 
     def add_baseline(self, targets: Sequence[Target] = ()) -> Reason:
-        """Measure the baseline before the first fault. Return why the fault must not start, or an empty reason."""
+        """Measure the baseline before the first fault. Return a reason not to inject the fault, or ``NO_REASON``."""
         problem = self.add_sample("before", targets)
         if problem or not isinstance(self.measure, SendsRequests):
             return problem
@@ -184,7 +184,7 @@ class SteadyStateRecord(Struct):
     def drop_traffic(self, target: Target) -> None:
         """Undo ``add_traffic`` for a target whose fault was not injected after all.
 
-        This stops the test requests to each of its Services, unless another fault in the run also affects that Service.
+        This stops the test requests to the target's Services, except those that another fault in the run affects.
         """
         for name, causes in list(self.causes.items()):
             self.causes[name] = causes - {target.id}
@@ -192,7 +192,7 @@ class SteadyStateRecord(Struct):
                 self.streams.pop(name).close()
 
     def broken_traffic(self) -> dict[str, Reason]:
-        """Find the faults that must end because requests to a Service that they affect are failing.
+        """Find the faults that must end because requests to an affected Service are failing.
 
         Return a mapping from each fault's target id to the reason.
         """
@@ -200,9 +200,9 @@ class SteadyStateRecord(Struct):
         return {id_: broken_steady_state(why) for name, why in broken.items() for id_ in self.causes.get(name, ())}
 
     def _probes(self, target: str = "") -> dict[str, ProbeRecord]:
-        """Return the probes that count towards the result of one fault, given the id of its ``target``.
+        """Return the probes that determine the result of the fault on ``target`` (a target ID).
 
-        If ``target`` is empty, return the probes that count for any of the run's faults.
+        If ``target`` is empty, return the probes for all of the run's faults.
         """
 
         def is_relevant(causes: frozenset[str] | None) -> bool:
@@ -278,7 +278,7 @@ class SteadyStateRecord(Struct):
         return self.event_factory.create(Phase.CONCLUDED, self.run, payload=payload)
 
     def unmeasured_event(self, why: Reason) -> AuditEvent:
-        """Return the event that records why no requests are sent to a workload's Service."""
+        """Return the event that records why a workload's Service is not being probed with test requests."""
         return self.event_factory.create(Phase.MEASURED, self.run, payload=SteadyStateData(unmeasured=why))
 
     def _payload(self, value: Measurement | Conclusion) -> SteadyStateData:
@@ -287,8 +287,8 @@ class SteadyStateRecord(Struct):
     def conclude(self, unfinished: str = "", target: str = "") -> Conclusion:
         """Decide from the recorded probe results whether the steady state held.
 
-        If measuring was cut short, pass the reason as ``unfinished``. The result can then only be ``broken`` or
-        ``inconclusive``.
+        If measuring was cut short, pass the reason as ``unfinished``. The result can then only be ``broken`` (violated)
+        or ``inconclusive``.
 
         To judge a single fault, pass its target's id as ``target``. Requests to Services that this fault does not
         affect are then ignored.

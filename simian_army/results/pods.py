@@ -24,7 +24,7 @@ _EXCUSES: Mapping[Excuse, str] = {
 
 
 def crash_reason(events: Iterable[PodEvent]) -> Reason:
-    """Return why these pod events fail a run, or an empty reason if none of them counts as a failure."""
+    """Return a failure reason that lists the crashed pods, or an empty reason if no event counts as a failure."""
     crashes = [event for event in events if event.fails]
     if not crashes:
         return NO_REASON

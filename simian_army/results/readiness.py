@@ -39,7 +39,7 @@ class Records(Protocol):
 
     @property
     def held(self) -> Sequence[HeldFault]:
-        """The recorded faults, except those that the ledger shows as ended."""
+        """The faults in the watchdog's records, except those that have already ended according to the ledger."""
         ...
 
     @property
@@ -54,7 +54,7 @@ class Records(Protocol):
 
 
 class Readiness(Value):
-    """The result of checking whether the workload or namespace ``name`` may be released, with a readable ``reason``.
+    """The result of checking whether a workload or namespace may be released. ``reason`` explains the decision.
 
     - ``waits``: the conditions that block the release. ``checked``: the sources that the decision is based on.
     - ``known``: whether the name appears in the ledger; None if the ledger could not be read.
@@ -115,8 +115,8 @@ def unresolved_failures(
 ) -> list[ReleaseWait]:
     """Return the failures that no user has analysed yet, and the faults that could not be reverted.
 
-    Only those that match a ``(monkey, target name)`` pair in ``tests`` are returned. A pair with a target name matches
-    on the target alone, and a pair with an empty target name matches on the monkey.
+    The result is filtered by ``tests``, a list of ``(monkey, target name)`` pairs. Each pair matches by target name, or
+    by monkey if the target name is empty.
 
     If ``cluster`` (a uid) is set, failures in other clusters are ignored.
 
@@ -167,7 +167,7 @@ def _decide(  # noqa: PLR0913 - as above
 
 
 def _means(name: str, groups: Iterable[str], targets: Iterable[Target] = ()) -> bool:
-    """Return True if ``name`` refers to any of these workloads (``groups``), targets or their namespaces."""
+    """Return True if ``name`` identifies one of the given workloads or targets, or a namespace that contains one."""
     return any(
         is_called(name, target)
         or (target.scope and name in (each + target.scope for each in ("", *NAMESPACE_PREFIXES)))
@@ -228,7 +228,7 @@ def _had_fault(ledger: SqlLedger, name: str, cluster: str, after: int) -> bool:
 
 
 def _hint(name: str, groups: Iterable[str]) -> str:
-    """Return the end of the message about an unknown name, suggesting a similar name if there is one."""
+    """Return a "did you mean" suffix for an error message, or just a full stop if no known name is similar."""
     targets = [_as_target(group) for group in groups]
     names = {each for target in targets for each in (f"{target.scope}/{target.name}", target.scope)}
     similar = suggest(name.partition(" ")[2] or name, sorted(names), similarity=0.8)

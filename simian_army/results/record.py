@@ -39,7 +39,7 @@ The event is stored as a finding, under the key ``rollout/<run id>``.
 """
 
 ROLLBACK_CHECK = "rollback-check"
-"""The ``rule`` value of the finding that is written to the ledger when the steady state recovers after a rollback."""
+"""The ``rule`` name used in the ledger to record that the steady state recovered after a rollback."""
 
 FAULT_PHASES = frozenset({Phase.INTENDED, *ENDS}) - {Phase.DENIED}
 """The types of ledger event (phases) that record the start or end of a fault."""
@@ -123,7 +123,7 @@ class FaultRecord(Struct):
     def ended(self) -> datetime | None:
         """The time at which the fault ended, or None if it is still active.
 
-        For a fault that is stuck (cannot be reverted), this is the time at which that was first reported.
+        A fault that cannot be reverted is treated as having ended when it was first reported as stuck.
         """
         last = self.end or self.stuck
         return last.at if last else None
@@ -243,12 +243,12 @@ class RunRecord(Struct):
 
     @property
     def rollout(self) -> AuditEvent | None:
-        """The ledger event that identifies the rollout that this run monitored; None for any other kind of run."""
+        """If this run monitored a rollout, the ledger event that identifies the rollout; otherwise None."""
         return next((event for event in self.findings if FindingData.of(event).rule == ROLLOUT), None)
 
     @property
     def steady_state(self) -> Conclusion | None:
-        """The steady-state conclusion; None if nothing was measured or there was no fault."""
+        """The worst result of the run's steady-state checks; None if nothing was measured or there was no fault."""
         if self.conclusions:
             return min(reversed(self.conclusions), key=lambda conclusion: WORST.index(conclusion.result))
         if self.measured and self.injected:
@@ -389,7 +389,8 @@ def doubt(why: Reason, seconds_left: float) -> Reason:
     """Return the reason why a run cannot pass, given how its fault ended, or ``NO_REASON`` if it can still pass.
 
     Even if its workloads recover, a run cannot pass if the fault caused harm, did not go as planned, was reverted by
-    the watchdog or ended early. ``why`` is the fault's end reason, and ``seconds_left`` is its remaining duration.
+    the watchdog or ended early. ``why`` is the reason that the fault ended, and ``seconds_left`` is the time that
+    remained until its deadline.
     """
     if why.code in (*HARM, Code.NOT_AS_PLANNED, Code.BY_WATCHDOG):
         return why

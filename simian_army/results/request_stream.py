@@ -29,7 +29,7 @@ The rest of this module calls this the "high rate".
 """
 
 FAILURES, WINDOW = 3, 2.0
-"""At the high request rate, the steady state is violated if ``FAILURES`` requests fail within ``WINDOW`` seconds."""
+"""During high-rate probing, ``FAILURES`` failed requests within ``WINDOW`` seconds violate the steady state."""
 
 TOO_MANY_REQUESTS = 429
 
@@ -117,7 +117,7 @@ class RequestStream(Struct):
         return self._is_sending or bool(self._unread)
 
     def measure_baseline(self, seconds: float) -> Answer | None:
-        """Send requests at the high rate for ``seconds`` before the fault, and summarise the responses.
+        """Measure the normal responses before a fault, by sending requests at the probe's full rate for ``seconds``.
 
         Return None if no request was sent, or if all requests were rate-limited.
         """
@@ -130,7 +130,7 @@ class RequestStream(Struct):
         return answer
 
     def speed_up(self, seconds: float) -> None:
-        """Send requests at the source's high rate for the next ``seconds``. Does not block."""
+        """Switch to the higher request rate for the given number of seconds. This method does not block."""
         with self._lock:
             self._fast_until = self.clock.monotonic() + seconds
             if self._is_sending:

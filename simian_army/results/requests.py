@@ -30,7 +30,7 @@ class Percentiles(Value):
 
 
 class RequestTotals(Value):
-    """The requests that one probe sent between the injection and the verdict.
+    """Statistics for the requests that one probe sent, from a fault's injection until the result was decided.
 
     - ``group``: the workload whose Service received the requests; empty for a configured URL.
     - ``first_failure``, ``last_failure``: when the first and last failed requests were sent, as Unix times.

@@ -2,8 +2,8 @@
 
 If a probe fails or returns no result during a fault, the run's faults are reverted immediately.
 
-A fault that breaks the steady state counts as failed even if its workloads recover. So the faults' outcomes (JUDGED
-events) are not written to the ledger until measuring has finished.
+A fault that violates the steady state counts as failed even if its workloads recover. Its outcome (a JUDGED event) is
+therefore not written to the ledger until all measurements are complete.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class MeasuredRun(Struct):
     """A run whose steady state is being measured. Times are monotonic seconds.
 
     - ``targets``: the targets of the run's faults, by id.
-    - ``outcomes``: the faults' JUDGED events, which are not written until it is known whether the steady state held.
+    - ``outcomes``: each fault's outcome (a JUDGED event), to be written once the steady-state result is known.
     - ``ended``: when the run's last fault ended; None while a fault is active.
     - ``struck``: when the last fault was injected, if the run has only momentary faults such as evictions; otherwise
       None. If set, the post-fault measurement is timed from here instead of from ``ended``.
@@ -120,7 +120,7 @@ class RunMeasurements(Struct):
     def begin(
         self, run: Run, target: Target, others: Sequence[Target] = (), group: Sequence[Target] = ()
     ) -> Iterator[str]:
-        """Start measuring for a fault. Use this as a context manager around the injection.
+        """Start measuring a fault's effects. Use this as a context manager around the injection.
 
         Before a run's first fault, it measures the steady state as a baseline. It yields an empty string if the
         injection may proceed, or else the reason why not.
@@ -175,10 +175,7 @@ class RunMeasurements(Struct):
                 self._runs.pop(run.record.run.id, None)
 
     def speed_up(self, run_id: str) -> None:
-        """Switch a run's HTTP probes to their high request rate, for use after an injection or revert.
-
-        Does not block.
-        """
+        """Raise the request rate of a run's HTTP probes. Call this after an injection or revert. It does not block."""
         if run := self._runs.get(run_id):
             run.record.speed_up()
 
@@ -254,7 +251,7 @@ class RunMeasurements(Struct):
             return sum(run in ("", run_id) and bool(found.targets) for run_id, found in self._runs.items())
 
     def start_due(self, now: float) -> list[str]:
-        """Return the ids of the runs that are due for a sample. The caller must call ``measure`` for each."""
+        """Return the ids of the runs whose next measurement is due. The caller must call ``measure`` for each."""
         with self._lock:
             due = [run for run in self._runs.values() if run.targets and not run.measuring and now >= run.next_sample]
             for run in due:
@@ -328,7 +325,7 @@ def _ask_nothing(_targets: Sequence[Target]) -> Sequence[Answer]:
 
 
 def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Conclusion:
-    """Adjust the steady-state result of a run that was taken over, using the previous process's measurements.
+    """Adjust a run's steady-state result to include measurements from another process that exited mid-run.
 
     The result is ``broken`` if either process saw a probe fail during or after a fault, unless that probe's failures
     are tolerated. Otherwise it is ``inconclusive``, because nothing was measured during the handover.
@@ -371,8 +368,8 @@ def _with_conclusion(event: AuditEvent, conclusion: Conclusion) -> AuditEvent:
 def _with_outcomes(conclusion: Conclusion, outcomes: Sequence[AuditEvent]) -> Conclusion:
     """Combine the steady-state conclusion with the outcomes of the run's faults.
 
-    A ``held`` conclusion becomes ``broken`` if any fault did harm, as when a workload did not recover. If no fault did
-    harm but one was inconclusive, ``held`` becomes ``inconclusive``. Other conclusions are returned unchanged.
+    Even if the steady state held, the result is ``broken`` if any fault did harm (for example, a workload did not
+    recover), or else ``inconclusive`` if any fault was inconclusive. All other conclusions are returned unchanged.
     """
     results: Sequence[tuple[str, SteadyStateResult]] = ((BAD, "broken"), (INCONCLUSIVE, "inconclusive"))
     for outcome, result in results:

@@ -10,7 +10,7 @@ from simian_army.core.values import Value
 from simian_army.results.record import FaultRecord, RunRecord
 
 BEGINNING = timedelta(minutes=5)
-"""How long a newly started run is displayed as running before it has injected any fault.
+"""The maximum time for which a new run is shown as running if it has not injected a fault yet.
 
 This allows time to check the targets and measure the steady state.
 """

@@ -118,7 +118,7 @@ def _faults_result(run: RunRecord, measured: Sequence[Result]) -> Result:
 
 
 def _success(run: RunRecord) -> str:
-    """Describe why a run passed: the fault's duration, the recovery time, the steady state and the requests."""
+    """Summarise a successful run: fault duration, recovery time, steady-state result and request statistics."""
     longest = max((fault for fault in run.injected if fault.is_held), key=lambda fault: fault.seconds, default=None)
     reverted = held_text(longest) if longest and longest.seconds else ""
     seconds = [fault.recovery_seconds for fault in run.injected if fault.recovery_seconds is not None]
@@ -136,7 +136,7 @@ def _success(run: RunRecord) -> str:
 
 
 def _with_unmeasured(found: Result, run: RunRecord) -> Result:
-    """Extend a result's reason to explain why some Services received no requests even though ``traffic`` is enabled."""
+    """If ``traffic`` is enabled but some Services were sent no test requests, explain why in ``found.reason``."""
     reasons = join_first(list(dict.fromkeys(reason.text for reason in run.unmeasured)), NAMED, "; ")
     if not (reasons and run.injected):
         return found

@@ -3,8 +3,8 @@
 A monkey moves up one stage after enough consecutive passing runs, and down one stage after a failure.
 
 The current stage is computed from the run history in the ledger. Most of that history can be skipped, because a long
-enough streak of passes always leads to the last stage, whatever came before. So it is enough to read the runs around
-the most recent failure, and then to follow new runs as they finish.
+enough streak of passes always leads to the last stage, whatever came before. Only the runs just before and after the
+most recent failure are read, followed by new runs as they finish.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 SPAN, WIDER = 1_000, 8
 """How much of the ledger to read when computing a monkey's current stage from its past runs.
 
-Reading starts with ``SPAN`` rows. If they are not enough to determine the stage, the range is multiplied by ``WIDER``.
+At first, ``SPAN`` rows are read. That number is multiplied by ``WIDER`` until the stage can be determined.
 """
 
 
@@ -44,7 +44,7 @@ class RunOutcome(NamedTuple):
 
 
 class StagePosition(Value):
-    """A monkey's progress through the stages that gradually raise its target limit.
+    """A monkey's progress through the stages that gradually raise its maximum number of targets per run.
 
     - ``stage``: the index of the current stage, starting at 0.
     - ``clean_runs``: the number of consecutive runs that have passed at this stage.
@@ -71,9 +71,9 @@ class Stages(Value):
     widen_after: int
 
     def at(self, results: Iterable[RunOutcome], before: StagePosition = UNCHANGED) -> StagePosition:
-        """Return the stage that a monkey reaches after these runs, if it starts at ``before``.
+        """Return a monkey's ramp-up stage after these runs. ``before`` is its starting position.
 
-        Each failure moves it down one stage, and ``widen_after`` consecutive passes move it up one stage.
+        Each failure moves the monkey down one stage, and ``widen_after`` consecutive passes move it up one stage.
         """
         stage, clean_runs, why = before.stage, before.clean_runs, before.why
         for run, clean, _ in results:
@@ -117,7 +117,7 @@ class Exposure(Value):
 
 
 def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Exposure:
-    """Return the target limit for a run with ``eligible`` targets, given the outcomes of earlier runs."""
+    """Return how many of the ``eligible`` targets a run may affect, given the outcomes of earlier runs."""
     position, stage_count = stages.at(results), len(stages.steps)
     amount = stages.steps[position.stage]
     is_last = position.stage == stage_count - 1
@@ -131,7 +131,7 @@ def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Ex
 
 
 def run_outcomes(judged: Sequence[AuditEvent], pending: Collection[str]) -> list[RunOutcome]:
-    """Derive each run's outcome from those of its faults, and sort the runs by when their outcome became known.
+    """Combine fault outcomes into one outcome per run, in the order in which the runs' outcomes became known.
 
     ``judged`` holds the faults' JUDGED events, and ``pending`` holds the IDs of the runs that are still waiting for a
     fault's outcome.
@@ -163,7 +163,7 @@ class StageTracker(Struct):
 
     - ``stages``: the settings for gradually raising the target limit, by monkey name. A monkey that is not listed has
       no limit.
-    - ``span``: the initial number of ledger rows to read on each side of the monkey's last failure.
+    - ``span``: how many ledger rows to read before and after the monkey's last failure. More are read if needed.
     - ``cluster_uid``: the current cluster. Runs in other clusters are ignored.
     """
 
@@ -175,7 +175,9 @@ class StageTracker(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def of(self, entry: str, eligible: int) -> Exposure:
-        """Return how many of the ``eligible`` targets the monkey named ``entry`` may select in its next run.
+        """Return how many targets a monkey may select in its next run.
+
+        ``entry`` is the monkey's name, and ``eligible`` is the number of targets to choose from.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -191,7 +193,7 @@ class StageTracker(Struct):
 
 
 class RowRange(Value):
-    """The two ranges of ledger rows that are read to compute a monkey's current target limit.
+    """The two ranges of ledger rows that determine how many targets a monkey may currently select.
 
     - ``after < row <= to``: the rows around the monkey's last failure.
     - ``row > newer``: the rows that were added after the ledger was first read.
@@ -224,7 +226,7 @@ class DecidingRuns(Struct):
     _outcomes: dict[int, AuditEvent] = field(default_factory=dict)  # of all faults of these runs, by row
 
     def results(self, pending: Collection[str]) -> Sequence[RunOutcome]:
-        """Return the outcomes of the runs that determine the monkey's current stage, oldest first.
+        """Return the run outcomes that determine the monkey's stage (its current limit on targets), oldest first.
 
         ``pending`` holds the IDs of the runs that are still waiting for a fault's outcome.
         """
@@ -262,7 +264,7 @@ class DecidingRuns(Struct):
         return [result for result in results if result.seq in rows]
 
     def _is_decided(self, rows: RowRange, results: Sequence[RunOutcome]) -> bool:
-        """Return True if enough run history has been read to know which stage the monkey is at, and why."""
+        """Return True if enough past runs were read to determine and explain the monkey's position in ``stages``."""
         last_stage = len(self.stages.steps) - 1
         # These two starting stages give the lower and upper bounds of the result.
         lowest, highest = StagePosition(0, 0, ""), StagePosition(last_stage, 0, "")

@@ -157,8 +157,9 @@ def _recovering(
 def _failed(ledger: SqlLedger, now: datetime) -> Iterator[ReleaseWait]:
     """Yield a release blocker for each failure that no user has analysed with ``simian analyse`` yet.
 
-    If specific workloads crashed or did not recover, only they and the targeted workload are blocked. Other failures,
-    such as a failed probe, cannot be traced to one workload, so they block every workload that the fault affected.
+    A crash or a failure to recover blocks only the workloads where it occurred, plus the targeted workload. Other
+    failures, such as a failed probe, cannot be traced to one workload, so they block every workload that the fault
+    affected.
     """
     for attempt in ledger.attempts(now):
         if stop := attempt.stopped:

@@ -13,7 +13,7 @@ from simian_army.sidecar.sidecar import Sidecar
 
 
 def main() -> None:
-    """Read the spec from the environment, and run until the pod is deleted."""
+    """Read the sidecar's configuration from the environment, and run until the pod is deleted."""
     deleted = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: deleted.set())
     Sidecar(read_spec(), SystemClock(), report).run(deleted)

@@ -54,7 +54,7 @@ def _port(address: str) -> int:
 
 
 def find_hanging(folder: Path, ports: Iterable[ProxiedPort], clock: Clock) -> set[str]:
-    """Return the names of the proxies on which toxiproxy could hang if a toxic were removed now.
+    """Return the names of the proxies where removing a toxic (a network effect) now could make toxiproxy hang.
 
     A proxy is at risk if one of its clients has disconnected or has stopped reading. Every disconnect counts, because a
     client that finished normally looks the same as one that gave up.

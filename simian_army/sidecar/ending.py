@@ -34,7 +34,7 @@ class Progress(Value):
 def read_progress(file: Path) -> Progress | None:
     """Return the progress saved by an earlier process, or None if this is the first process.
 
-    If the file is damaged, the fault is treated as over, because it may already have ended.
+    If the file is corrupt, report the fault as over rather than risk restarting a fault that has ended.
     """
     try:
         return msgspec.json.decode(file.read_bytes(), type=Progress)
@@ -67,7 +67,7 @@ class Ending:
         self._confirmed_at = clock.monotonic()
 
     def check(self, *, unused: bool) -> str:
-        """Return why the fault is over, or an empty string if it is not.
+        """Return the reason to end the fault, or an empty string if the fault should continue.
 
         A fault normally ends if the agent stops sending heartbeats. That rule is skipped if no client has connected to
         this pod yet (``unused``), because the pod is not slowing anything down.

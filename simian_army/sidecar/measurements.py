@@ -35,8 +35,8 @@ class Requests(Protocol):
     def send(self) -> bool | None:
         """Send a request along the same route as real client traffic, and wait for the response.
 
-        Return whether the request went through a proxy pod, or None if that is unknown. ``request_timer.Send`` lists
-        the errors.
+        Return whether the request went through a proxy pod, or None if that is unknown. If the request fails, raise
+        OSError or http.client.HTTPException.
         """
         ...
 
@@ -48,7 +48,7 @@ class Requests(Protocol):
 class Measurements:
     """The response times before, during and after the fault.
 
-    All three remain None if the spec defines no request, or if nothing responded before the fault.
+    All three remain None if no test request is configured, or if nothing responded before the fault.
     """
 
     def __init__(
@@ -72,8 +72,8 @@ class Measurements:
     def measure_before(self) -> None:
         """Measure the normal response time before the fault starts. Blocks until the measurement is complete.
 
-        The requests go directly to the upstream. If this pod is replacing an earlier one, the Service may already route
-        to proxy pods, so requests through the Service could be slowed by the fault.
+        The requests bypass the Service and go directly to the upstream. This keeps the fault out of the measurement if
+        the Service already routes to proxy pods, as it may when this pod replaces an earlier one.
 
         Raises:
             OSError: the Service did not respond at all.
@@ -94,7 +94,7 @@ class Measurements:
         return self._during_timer.result() if self._during_timer else None
 
     def measure_during(self, *, in_use: bool) -> None:
-        """Measure the response time during the fault by sending a request in the background, if one is due.
+        """Send a background request to measure the response time during the fault, unless it is too soon for another.
 
         ``in_use`` means that client traffic has started to reach the proxy pods. When it first becomes true, the
         earlier results are discarded.

@@ -1,8 +1,8 @@
 """The configuration passed to a proxy pod's sidecar, and the status that it reports.
 
-The sidecar has no access to the API server. The sidecar and the forwarder both read ``SidecarSpec`` from their
-environment. The agent sends later commands as pod annotations, which the kubelet writes to a file. Each line that the
-sidecar logs is a ``SidecarStatus``.
+The sidecar has no access to the API server. Both the sidecar and the pod's forwarder container read ``SidecarSpec``
+from their environment. The agent sends later commands as pod annotations, which the kubelet writes to a file. Each line
+that the sidecar logs is a ``SidecarStatus``.
 
 The agent and the sidecar may be different versions. Both ignore unknown fields, and a new field needs a default.
 """
@@ -37,14 +37,14 @@ READY_PROBE = ("python", "-I", "-S", "-c", f"import os, sys; sys.exit(not os.pat
 CONFIRMED = "simian-army/confirmed"
 """The annotation that the agent updates periodically to confirm that the fault may continue.
 
-Its value is a timestamp, which is never compared with a clock: only the change matters.
+The value is a timestamp, but the sidecar only checks that it keeps changing, and never compares it with a clock.
 """
 
 ENDING = "simian-army/ending"
 """The pod annotation that the agent sets to make the sidecar end the fault.
 
-The agent sets it to the current time once the Service no longer routes to the proxy pods, either because the agent
-restored the Service or because another user or controller overwrote it.
+Its value is a timestamp. The annotation is set once the Service stops routing to the proxy pods, which happens when the
+Service is restored by the agent or overwritten by another user or controller.
 
 If the fault targets an external host, clients are redirected through DNS. They may therefore keep connecting to the
 proxy pods after the annotation is set, until their cached DNS records expire.
@@ -80,7 +80,9 @@ class ServiceRequest(Value):
 
 
 class Greeting(Value):
-    """The settings for timing an external host: the sidecar sends ``data`` and waits for the first byte in response.
+    """Settings for measuring an external host's response time.
+
+    The sidecar sends ``data`` and waits for the first byte of the response.
 
     ``port`` is one of the proxied ports. ``data`` is empty for protocols in which the server sends the first message.
     """
@@ -107,7 +109,8 @@ class SidecarSpec(Value):
     - ``toxics``: the disturbances to apply, such as a delay, in toxiproxy's API format: ``type``, ``stream``,
       ``toxicity``, ``attributes``.
     - ``until``: the fault's deadline, as an aware UTC time. ``seconds``: its maximum duration. The sidecar enforces
-      both even if the agent is gone. A running agent restores the Service a few seconds earlier.
+      both even if the agent is gone. Normally, the agent restores the Service a few seconds before either limit is
+      reached.
     - ``silence``: the fault ends if the agent does not update the ``CONFIRMED`` annotation for this many seconds. A
       container restart resets this timer, but not the two limits above.
     - ``drain``: how many seconds a deleted pod waits for open connections to finish. The pod's termination grace
@@ -180,7 +183,7 @@ FIRST_PORT = 28474
 
 
 def forwarded_ports(ports: Sequence[ProxiedPort], first_port: int = FIRST_PORT) -> tuple[ProxiedPort, ...]:
-    """Return copies of ``ports`` that make toxiproxy connect to the local forwarder instead of the real upstreams.
+    """Return copies of ``ports`` with each upstream address replaced by an address of the sidecar's TCP forwarder.
 
     Each copy points to its own port on 127.0.0.1. The port numbers count up from ``first_port``, skipping any that
     toxiproxy itself listens on.

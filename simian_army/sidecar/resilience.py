@@ -41,7 +41,7 @@ The application's container does not start until this socket exists.
 
 
 class Route(TypedDict):
-    """One port of the dependency: the loopback ``address`` and ``port`` to listen on, and the real host and port."""
+    """A forwarding rule, from a loopback ``address`` and ``port`` to a dependency's real host and port."""
 
     address: str
     port: int
@@ -98,7 +98,7 @@ class Tick(TypedDict):
 
 
 def now() -> float:
-    """Return the node's time, which the kubelet also uses in the pod's status."""
+    """Return the current time on the node. The kubelet uses the same clock for timestamps in the pod's status."""
     return round(time.time(), 3)  # noqa: TID251 - this file cannot import the project's clock
 
 

@@ -106,10 +106,10 @@ def read_toxics(api: ToxiproxyApi) -> list[Toxic]:
 def zero_short_delay(api: ToxiproxyApi, toxic: Toxic) -> bool:
     """Disable a latency toxic of up to 5 seconds by setting its delay to zero. Return whether that worked.
 
-    Normally, toxiproxy waits for every connection when a toxic is updated or removed, so one stalled client can block
-    it. To avoid that, this sends an update with a deliberately invalid ``toxicity``. toxiproxy applies the new delay,
-    then rejects the request before it touches any connection. This behaviour is undocumented, so the toxic is read back
-    to verify the change.
+    Normally, toxiproxy must interrupt every connection to update or remove a toxic, so one stalled client can block the
+    change. To avoid that, this function sends an update with a deliberately invalid ``toxicity``. toxiproxy applies the
+    new delay, then rejects the request before it touches any connection. This behaviour is undocumented, so the toxic
+    is read back to verify the change.
 
     Data that is already being delayed is not released early. The workaround is only for latency toxics: raising a
     bandwidth limit this way would crash toxiproxy.

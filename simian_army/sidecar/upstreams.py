@@ -122,7 +122,7 @@ class Upstreams:
             (await self.connect(upstream)).close()
 
     async def _connect_to_host(self, name: str, port: int) -> socket.socket:
-        """Connect to the host's first address that is reachable and not blocked."""
+        """Try the host's addresses in order, skipping blocked ones, and return the first successful connection."""
         problems = []
         for address in await self._look_up(name):
             if is_blocked(address, self._blocked):

@@ -209,7 +209,7 @@ class CloudWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Yield connections to another AWS account and another region, for testing reverts in the wrong location."""
+        """Yield connections to another AWS account and another region, for testing misdirected reverts."""
         del target  # both places are empty
         aws = self._aws
         settings = replace(aws.settings, regions=(_OTHER_REGION,))

@@ -65,7 +65,7 @@ The docstrings of the check functions are published in a table in docs/guides/pl
 
 
 class FaultCase(RenamedValue):
-    """The parameters for one test of a fault kind, plus the target kind if the fault supports several."""
+    """One test case for a fault: its parameters and, if it supports several kinds of target, the kind to use."""
 
     params: Json = NOTHING
     target_kind: str = ""

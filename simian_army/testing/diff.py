@@ -12,7 +12,7 @@ Path: TypeAlias = tuple[str, ...]
 """The keys that lead to a field, starting with the object's name: ``("node n1", "spec", "unschedulable")``."""
 
 FOREIGN_VALUE = "theirs00"
-"""The value written by a simulated third party. It is valid as a name, an image, a label, a host and base64."""
+"""The value that a simulated third party writes. It is a valid name, image, label, hostname and base64 string."""
 
 _NAME_KEYS = ("name", "key", "ProcessName")
 _JSON_TYPES = "a dict containing only dict, list, str, int, float, bool and None, with no tuple, set, date or NaN"

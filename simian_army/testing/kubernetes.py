@@ -114,11 +114,11 @@ class KubernetesWorld:
         return list(self._server.asked)
 
     def always(self) -> Collection[tuple[str, ...]]:
-        """Return the permissions that every installation is granted, so that it can find and read targets and marks."""
+        """Return the permissions that every installation has, for finding and reading targets and their annotations."""
         return _GRANTED_TO_EVERY_FLEET
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
-        """Return the targets that carry a fault's mark, like ``Platform.marked``."""
+        """Return ``(target, mark)`` for each object that is marked as having a fault, like ``Platform.marked``."""
         return list(self._connect(tuple(sorted({*kinds} - {"node", "pod"}))).marked())
 
     def change(self, target: Target, before: Json) -> None:
@@ -177,7 +177,7 @@ class KubernetesWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Start a second cluster with unmarked copies of the target's objects, and yield a connection to it."""
+        """Yield a connection to a new cluster that has copies of the target's objects, but no record of any fault."""
         server = RecordingServer([])
         server.cluster.random.seed("another cluster")  # the same seed would generate the same UIDs
         server.cluster.store.remove(self._key_of(_KUBE_SYSTEM))
@@ -272,7 +272,7 @@ def _object_name(obj: dict[str, Any]) -> str:
 
 
 def _marked_name(obj: dict[str, Any]) -> str:
-    """Return a marked object's name, with a hint if the mark was copied to it from a Deployment."""
+    """Return an object's name. For a ReplicaSet, add a hint that it inherited the fault's mark from its Deployment."""
     copied = (
         " (copied from the Deployment; use the simian_army.copies module to remove the mark)"
         if obj["kind"] == "ReplicaSet"
@@ -282,10 +282,10 @@ def _marked_name(obj: dict[str, Any]) -> str:
 
 
 def _without_server_fields(obj: Json) -> dict[str, Any]:
-    """Prepare an object for comparison by removing its status, its fault marks and any cluster-generated metadata.
+    """Prepare an object for comparison by removing its status, cluster-generated metadata and any fault's mark.
 
-    A fault mark comes with a human-readable annotation, which is removed here only if the mark is present. That way,
-    the comparison catches a revert that removes the mark but forgets the annotation.
+    The mark (the signed record of an active fault) comes with a human-readable annotation, which is removed here only
+    if the mark is present. That way, the comparison catches a revert that removes the mark but forgets the annotation.
     """
     metadata = {key: value for key, value in obj["metadata"].items() if key not in _SERVER_FIELDS}
     annotations = (marks.ANNOTATION, *_CONTROLLER_ANNOTATIONS, *((marks.ABOUT,) if marks.is_marked(obj) else ()))

@@ -40,7 +40,7 @@ def target_objects(kind: str, name: str) -> list[Obj]:
 
 
 def copy_as(obj: Mapping[str, Any], name: str) -> Obj:
-    """Return a copy of the object that is renamed, opted in and (unless it is a node) placed in the test namespace."""
+    """Copy the object, giving it a new name, the opt-in labels and (unless it is a node) the test namespace."""
     given = obj.get("metadata") or {}
     metadata = {**given, "name": name, "labels": {**OPT_IN_LABELS, **(given.get("labels") or {})}}
     return {**obj, "metadata": metadata if obj["kind"] == "Node" else {**metadata, "namespace": NAMESPACE}}

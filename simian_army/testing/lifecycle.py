@@ -32,7 +32,7 @@ _POLL_INTERVAL = 0.02
 
 
 class Nonconformity(AssertionError):
-    """A fault kind violates its contract. The message states the requirement and the evidence."""
+    """Raised when a fault kind violates its contract. The message states what was expected and what happened."""
 
 
 def expect(condition: object, message: str) -> None:

@@ -64,7 +64,7 @@ class CallWatcher:
         return _WatchedPort(port, self)
 
     def call(self, name: str, method: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        """Record a call to the platform and execute it, simulating a failure if this is the call selected by ``at``."""
+        """Record and execute a platform call. Simulate a failure if the call's index equals ``self.at``."""
         if self.dead:
             raise ProcessDied
         number = len(self.calls)

@@ -26,7 +26,7 @@ _ONE_MILLISECOND = {
 
 
 class LinkWorld:
-    """An embedded toxiproxy server. Each target starts with a third-party toxic, which faults must leave alone."""
+    """An embedded toxiproxy server. Each target proxy starts with an unrelated toxic that faults must not change."""
 
     fleet, key = "conformance", b"a key that only tests have"
 
@@ -81,7 +81,7 @@ class LinkWorld:
         return ()
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
-        """Return the proxies that carry a fault's mark, like ``Platform.marked``."""
+        """Return the proxies that are marked as having an active fault, like ``Platform.marked``."""
         del kinds  # proxies are the only target kind
         return list(self.port().marked())
 
@@ -102,7 +102,7 @@ class LinkWorld:
         self._disconnect()
 
     def forge(self, target: Target, mark: Mark) -> None:
-        """Add a toxic whose name contains the mark's run ID but an invalid signature."""
+        """Add a toxic whose name encodes ``mark``, a forged fault record with an invalid signature."""
         self._add_toxic(target.name, f"simian-{mark.fleet}-{mark.run}-{int(mark.deadline.timestamp())}-{mark.mac[:16]}")
 
     def strip(self, target: Target) -> None:

@@ -15,7 +15,7 @@ class World(Protocol):
 
     The fault kind under test uses the connection that ``port`` returns, and ``writes`` and ``asked`` report only that
     connection's requests. The other methods let the test set up and inspect the environment as an administrator.
-    ``fleet`` and ``key`` are the fleet name and the key for signing the marks that faults leave on their targets.
+    ``fleet`` is the fleet's name, and ``key`` is used to sign the marks that faults leave on their targets.
     """
 
     @property
@@ -35,17 +35,18 @@ class World(Protocol):
     def look(self) -> Json:
         """Return a snapshot of every object that a fault or another writer could change.
 
-        Objects are keyed by name, and targets by ``str(target)``. The snapshot omits marks and anything that the
-        platform changes on its own: versions, timestamps, status and controller-created objects.
+        The key is ``str(target)`` for a target, and the name for any other object. The snapshot omits marks (records of
+        active faults) and anything that the platform changes on its own: versions, timestamps, status and
+        controller-created objects.
         """
         ...
 
     def marks(self) -> Sequence[tuple[str, str]]:
-        """Return ``(object name, run ID)`` for every fault mark on an object, whether genuine or forged."""
+        """Return ``(object name, run ID)`` for every mark (record of an active fault), whether genuine or forged."""
         ...
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
-        """Search targets of these kinds for marks, as an agent does with ``Platform.marked``."""
+        """Find the targets of these kinds that are marked as having a fault, as ``Platform.marked`` does for agents."""
         ...
 
     def writes(self) -> int:
@@ -53,14 +54,14 @@ class World(Protocol):
         ...
 
     def asked(self) -> Sequence[tuple[str, ...]]:
-        """Return the permission that each request has needed so far, across all connections created by ``port``.
+        """Return the permissions used by the requests made so far, across all connections created by ``port``.
 
         The format matches a fault kind's ``permissions``. The result is empty if the platform has no permissions.
         """
         ...
 
     def always(self) -> Collection[tuple[str, ...]]:
-        """Return the permissions for finding and reading targets, which every fleet has regardless of its faults."""
+        """Return the permissions that are needed regardless of the fault kind: those to find and read targets."""
         ...
 
     def change(self, target: Target, before: Json) -> None:
@@ -76,7 +77,7 @@ class World(Protocol):
         ...
 
     def forge(self, target: Target, mark: Mark) -> None:
-        """Simulate a user who lacks the fleet's key: write this mark to the target, replacing any existing mark."""
+        """Simulate forgery by a user with no signing key: write ``mark`` to the target, replacing any existing one."""
         ...
 
     def strip(self, target: Target) -> None:

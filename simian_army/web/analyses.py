@@ -1,7 +1,7 @@
-"""Track the attempts and steps of running rollouts, so that each is judged on its own samples.
+"""Track when each rollout attempt and each canary step began, so that it is judged only on its own samples.
 
-Neither Argo Rollouts nor Flagger sends a start time, so an attempt or step starts with its first request. The state is
-held only in memory, so the current step starts over after a restart.
+Neither Argo Rollouts nor Flagger sends a start time, so the time of the first request for a verdict is used instead.
+The state is held only in memory, so the current step starts over after a restart.
 """
 
 from __future__ import annotations
@@ -52,9 +52,9 @@ class Analyses(Struct):
     def poll(self, rollout: Hashable, now: float, *, revision: str | None = None, step: str | None = None) -> Analysis:
         """Return a rollout's current canary analysis, starting a new one if the last attempt or step has ended.
 
-        Flagger uses the same release name for every revision. For such a tool, pass ``revision``, so that samples from
-        earlier revisions are excluded. Pass ``step`` if the tool advances to its next rollout step after each passing
-        verdict, so that each step is judged separately.
+        Pass ``revision`` if the rollout controller reuses one release name for all revisions, as Flagger does. Samples
+        from earlier revisions are then excluded. Pass ``step`` if the controller advances one step after each passing
+        verdict. Each step is then judged separately.
         """
         # Removing and reinserting the entry keeps the dict in least-recently-used order.
         analysis = self._current.pop(rollout, None)

@@ -1,7 +1,7 @@
 """The routes that rollout tools poll to learn whether the new release is worse than the old one.
 
-The two supported tools read the verdict differently. Argo Rollouts reads the body, which must be JSON, because it
-treats any other 200 response as a success. Flagger checks only the status code, so its webhooks return 200 or 409.
+The two supported tools read the verdict differently. Argo Rollouts reads the body. The body must be JSON, because Argo
+treats a non-JSON 200 response as a success. Flagger checks only the status code, so its webhooks return 200 or 409.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ _read_flagger_call = msgspec.json.Decoder(_FlaggerCall).decode
 
 
 class AskedComparison(Struct):
-    """Handles the HTTP requests for one configured release comparison. Use it only from the server's thread.
+    """Handles the HTTP requests for a single canary comparison. Use this class only from the server's thread.
 
     ``secret`` is an optional credential that gives a caller access to this comparison alone.
     """
@@ -123,7 +123,7 @@ class AskedComparison(Struct):
 
 
 class ComparisonRoutes(Struct):
-    """Serves comparisons by name. ``token`` allows a caller to query any comparison and reset its baseline."""
+    """The HTTP routes for canary comparisons. Callers with ``token`` can query any comparison or reset its baseline."""
 
     comparisons: Mapping[str, AskedComparison]
     token: str

@@ -23,7 +23,8 @@ STATUS = {"ready": HTTPStatus.OK, "not ready": HTTPStatus.CONFLICT, "unknown": H
 def ready_route(check: Callable[[str, bool], Readiness], token: str) -> Route:
     """Return the ``/v1/ready`` route.
 
-    ``check`` takes a workload name and a flag that determines whether unknown names are accepted.
+    The route calls ``check(name, allow_new)``. If ``allow_new`` is true, a workload that does not appear in the ledger
+    yet can be reported as ready.
     """
     reading = threading.BoundedSemaphore(AT_ONCE)
 

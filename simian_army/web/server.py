@@ -177,7 +177,7 @@ class _Server(uvicorn.Server):
 
 
 class _Connection(H11Protocol):
-    """An HTTP connection that is closed if no request arrives in time.
+    """An HTTP connection that is closed unless its first request arrives within ``SEND_WITHIN`` seconds.
 
     Uvicorn's own idle timeout starts only after a response has been sent.
     """

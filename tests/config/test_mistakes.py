@@ -87,7 +87,7 @@ MISTAKES = {
         ("{also: [{label: a, annotation: b, value: x}]}", ".also[0]: specify exactly one of `label` or `annotation`"),
         ("{also: [{label: a b, value: x}]}", ".also[0].label: 'a b' is not a valid label key"),
         ("{also: [{label: simian-army/latency, value: x}]}", ".also[0].label: Simian Army's own labels do not need to be listed"),
-        ("{also: [{annotation: kubernetes.io/config.mirror, value: x}]}", ".also[0].annotation: the cluster sets this"),
+        ("{also: [{annotation: kubernetes.io/config.mirror, value: x}]}", ".also[0].annotation: this key cannot be"),
         ("{also: [{label: a, value: x, faults: []}]}", ".also[0].faults: must list at least one fault"),
         ("{also: [{label: a, value: x}, {label: a, value: y}]}", ".also[1]: a is listed twice"),
         ("{also: [{label: kube-monkey/enabled, value: enabled, faults: [node-cordon]}]}", ".also[0].faults[0]: node-cordon: kube-monkey/enabled cannot enable this fault"),
@@ -168,8 +168,8 @@ MISTAKES = {
     "monkeys[2].name": [("pods", ": two monkeys are named pods")],
     "monkeys[0].hold": [("13h", ": must be at most 12 h")],
     "monkeys[0].schedule": [
-        ("2h", ": must be a mapping of keys to values (When the monkey runs); "
-               "use a setting such as `schedule: {every: 2h}`"),
+        ("2h", (": must be a mapping of keys to values (When the monkey runs); "
+               "use a setting such as `schedule: {every: 2h}`")),
         ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: no run falls within the `between` window"),
         ('{cron: "0 9 30 feb *"}', ": the schedule would never run: the `cron` expression specifies a nonexistent date"),
         ('{cron: "0 8 * * 1-5"}', ".cron: cron implementations number weekdays differently; use names, such as mon-fri"),

@@ -39,14 +39,16 @@ monkeys:
 QUESTIONS = [
     "blackout: ical old.ics has no events in the next year",
     "4 timezone: EST is UTC-0500 all year",
-    "10 safety.blackouts[1].weekdays: no blackout covers Monday before 09:00: "
-    "an overnight window applies only to nights that start on a listed weekday; add sun",
+    (
+        "10 safety.blackouts[1].weekdays: no blackout covers Monday before 09:00: "
+        "an overnight window applies only to nights that start on a listed weekday; add sun"
+    ),
     "11 safety.blackouts[2].dates: 2025-12-20..2026-01-06 is in the past",
     "15 monkeys[0].schedule.between: 09:00-05:00 spans midnight; did you mean 09:00-17:00?",
     "6 safety.protected: kube-system is not protected",
     "7 safety.budget.max_percent: 5% of the largest workload",
     "16 monkeys[1].select: typo matches no targets",
-    "17 monkeys[2].with: the monkey's mode selects 0 of",
+    "17 monkeys[2].with: the monkey's `mode` setting selects 0 of",
     "3 platforms.kubernetes.namespaces: when granted in all namespaces, the permissions for scale-down are equivalent to cluster-admin",
     "6 safety.protected: namespace payments does not exist",
 ]

@@ -30,7 +30,7 @@ def test_a_plug_in_that_cannot_be_used_is_listed_with_the_reason(monkeypatch: py
         assert found["good"].make is not None
         assert "ModuleNotFoundError" in found["missing"].error
         assert "is not a class" in found["no-class"].error
-        assert "two packages provide this plug-in" in found["twice"].error
+        assert "multiple packages provide this plug-in" in found["twice"].error
         with pytest.raises(PluginError, match=r"missing from .* cannot be loaded: ModuleNotFoundError"):
             pick("monkey", "missing")
     finally:

@@ -318,7 +318,7 @@ def test_a_period_shows_for_each_failure_the_remedy_and_the_retest(ledger: SqlLe
     )
     assert report.summary.startswith("No target failed its most recent test. Earlier, 1 of 2 tests failed")
     assert report.evidence.last == ledger.last_seq()
-    assert report.evidence.verified.endswith("unchanged")
+    assert report.evidence.verified.endswith("have not been altered")
 
 
 def test_a_period_names_the_workloads_that_were_refused_every_time(ledger: SqlLedger) -> None:

@@ -238,7 +238,7 @@ def test_an_outage_that_may_not_be_is_denied(shop: Shop, monkeypatch: pytest.Mon
         shop.label("Node", node, label, before)
         return reasons
 
-    assert "33 %" in reasons_against(shop, "zone-outage, params: {max_percent: 33}")["zone-outage"]
+    assert "33%" in reasons_against(shop, "zone-outage, params: {max_percent: 33}")["zone-outage"]
     assert f"no {ZONE} label" in reasons_if("n1", ZONE, None)["zone-outage"]
     assert "n2" in reasons_if("n2", marks.LABEL, "true")["zone-outage"], "another fault holds that node"
     assert "n2" in reasons_if("n2", OPT_OUT, "true")["blast-radius"]

@@ -86,7 +86,7 @@ def test_a_new_process_gives_the_same_answer(judge: Judge, tmp_path: Path) -> No
         (hang, "no response within 0.2 s"),
         (Reply(400, {"status": "error", "error": "parse error"}), "invalid query: parse error"),
         (Reply(200, "<html>Log in</html>"), "not a Prometheus response"),
-        (Reply(200, {"status": "success", "data": {"result": [{"values": [[1, "n/a"]]}]}}), "is not a number"),
+        (Reply(200, {"status": "success", "data": {"result": [{"values": [[1, "n/a"]]}]}}), "non-numeric sample value"),
     ],
 )
 def test_without_numbers_it_is_inconclusive(tmp_path: Path, answer: Answer, reason: str) -> None:

@@ -58,7 +58,7 @@ class ForgottenLedger(Value):
 
 
 def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
-    """Yield the ledgers that this fleet used before and that were not copied to the current ledger.
+    """Yield this fleet's previous ledgers whose events were not copied to the current ledger.
 
     If the current ledger already has events, an earlier one is reported only if something in it is still in effect,
     such as a halt or an active fault. Only the directories of the configuration file and the current ledger are
@@ -89,12 +89,12 @@ def find_forgotten(context: Context) -> Iterator[ForgottenLedger]:
 
 
 def refuse_to_forget(context: Context) -> None:
-    """Refuse to inject faults if the ledger is empty and the previous one still has active state, such as a halt.
+    """Refuse to inject faults if switching to a new, empty ledger would lose state such as an active halt.
 
-    If the previous ledger contains only history, log a warning instead.
+    If only the history of past faults would be lost, log a warning instead.
 
     Raises:
-        ConfigError: the previous ledger has such state.
+        ConfigError: the previous ledger has state that still applies.
     """
     for forgotten in find_forgotten(context):
         if forgotten.present_has_events:
@@ -109,9 +109,9 @@ def refuse_to_forget(context: Context) -> None:
 
 
 def _is_of(loaded: LoadedConfig, ledger: SqlLedger, file: Path) -> bool:
-    """Return whether ``ledger`` appears to have been written by the fleet that ``loaded`` configures.
+    """Return whether ``ledger`` appears to belong to this fleet, whose configuration is ``loaded``.
 
-    The location alone does not show this, because several fleets can keep their files in one directory.
+    The ledger's location does not prove this, because several fleets can share a directory.
     """
     for event in ledger.read({"phase": Phase.CONFIGURED}, newest_first=True):
         return Path(ConfigData.of(event).file).name == loaded.file.name
@@ -145,10 +145,10 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 
 
 def _is_held(context: Context, intent: AuditEvent) -> bool:
-    """Return whether a fault with no recorded revert in an earlier ledger may still be active.
+    """Return whether a fault from an earlier ledger may still be active, given that no revert is recorded there.
 
-    An agent may have found the fault since then, through a watchdog record or an annotation or tag on the target, and
-    reverted it. That revert would be recorded in the current ledger, so this function looks for it there.
+    The current ledger is checked too, because an agent may later have found and reverted the fault, using a watchdog
+    record or an annotation or tag on the target.
     """
     if not IntentData.of(intent).is_held or intent.embedded != context.loaded.settings.platforms.embedded:
         return False

@@ -22,7 +22,7 @@ from simian_army.safety.probes_guard import ProbesGuard
 from simian_army.scheduler.calendars.feed import CalendarFeed
 
 GROUPS = 10
-"""The maximum number of workloads on which `simian check` tries each monkey's canary judge."""
+"""The maximum number of workloads that `simian check` samples when it checks a monkey's ``judge`` settings."""
 
 
 def check_guard_plugins(guards: Sequence[Guard]) -> Iterator[Evidence]:

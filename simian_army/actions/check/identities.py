@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def check_identities(fleet: Fleet, *, wait: bool = False) -> None:
-    """Make sure that each platform is the configured cluster, account or server, unless this is a dry run.
+    """Verify that we are connected to the configured clusters, accounts and servers. Dry runs skip this check.
 
     If ``wait`` is true, an unreachable platform causes only a warning, so that the agent can still start and revert
     faults on the other platforms. This is safe because the ``identity`` guard repeats the check before each fault.

@@ -1,4 +1,4 @@
-"""Check the ``immune`` section for ``simian check``: watched workloads, probes and rollback settings."""
+"""The part of ``simian check`` that covers the ``immune`` settings: watched workloads, probes and rollbacks."""
 
 from __future__ import annotations
 

@@ -45,7 +45,7 @@ def check_notices(context: Context, *, send: bool) -> Iterator[Evidence]:
 
 
 def _events(subscription: Subscription) -> str:
-    """Return a comma-separated list of the events that a notifier subscribes to, followed by any owner filter."""
+    """List the events that a notifier subscribes to. If it is limited to certain owners' targets, name the owners."""
     names = (f"{phase} (failures only)" if phase is Phase.JUDGED else str(phase) for phase in Phase)
     told = [name for phase, name in zip(Phase, names, strict=True) if phase in subscription.phases]
     owners = f", for targets of {', '.join(subscription.owners)}" if subscription.owners else ""

@@ -51,8 +51,8 @@ WITHOUT_SUMMER_TIME = re.compile(r"EST|MST|(?:Etc/)?GMT[+-][1-9]\d?")
 def setting_questions(loaded: LoadedConfig, blackouts: BlackoutGuard, now: datetime) -> Iterator[Evidence]:
     """Yield a warning, with its line number, for each setting that is valid but probably a mistake.
 
-    Also spell out ambiguous start dates of yearly blackouts, such as ``01-06``, so that the user can see if the day and
-    month are swapped.
+    If a yearly blackout starts on an ambiguous date such as ``01-06``, also report it as "06 January", so that the user
+    can spot a swapped day and month.
     """
     odd_settings = (
         *_about_zones(loaded),
@@ -75,8 +75,8 @@ def target_questions(
     """Compare the settings with the targets that actually exist, and yield warnings about likely mistakes.
 
     Warn if some or all of a monkey's runs would inject nothing, because the monkey finds no target, a percentage rounds
-    down to zero, or the monkey runs more often than the cooldown allows. Also warn if `notices` names an owner that
-    matches no target and no ``watched`` workload.
+    down to zero, or the monkey runs more often than the cooldown allows. Also warn if `notices` names an owner who owns
+    none of the targets or ``watched`` workloads.
     """
     number_of = {section.name: number for number, section in enumerate(loaded.settings.monkeys)}
     all_found, is_complete = list(watched), True
@@ -105,7 +105,7 @@ def target_questions(
 def _about_limits(
     loaded: LoadedConfig, number: int, entry: ConfiguredMonkey, found: Sequence[Target], context: EngineContext
 ) -> Iterator[OddSetting]:
-    """Yield a warning for each mode or budget setting that would leave some of a monkey's runs without a fault.
+    """Yield a warning for each mode or budget setting that would cause some of a monkey's runs to inject nothing.
 
     ``number`` is the monkey's index in the configuration, and ``found`` holds the targets that it selects.
     """
@@ -114,7 +114,7 @@ def _about_limits(
     members = largest if entry.pace else found  # with a pace, the mode counts within each group
     is_selected_by_mode = entry.group_pace(()) is None and not loaded.settings.monkeys[number].schedule.after
     if is_selected_by_mode and not entry.monkey.want(members, _Highest()):
-        problem = f"the monkey's mode selects 0 of {len(members)} targets"
+        problem = f"the monkey's `mode` setting selects 0 of {len(members)} targets"
         yield f"monkeys[{number}].with", problem, "increase the number or percentage in `mode`"
     elif max_percent and found[0].kind == "pod" and len(largest) * max_percent < 100:
         yield _about_share(max_percent, len(largest))
@@ -165,7 +165,7 @@ def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[Odd
 
 
 def check_rules(entries: Sequence[ConfiguredMonkey]) -> Iterator[Evidence]:
-    """Report the conformity rules that cannot be checked because the data they need cannot be read."""
+    """Report conformity rules that depend on unreadable data, and therefore cannot be checked."""
     for entry in entries:
         monkey, targets = entry.monkey, list[Target]()
         if (
@@ -303,7 +303,7 @@ def _about_last_minutes(loaded: LoadedConfig) -> Iterator[OddSetting]:
 
 
 def _about_holidays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -> Iterator[OddSetting]:
-    """Yield a warning for each ``holidays`` setting that misses regional holidays because it has no ``subdivision``."""
+    """Warn about each ``holidays`` setting that has no ``subdivision`` and therefore omits regional holidays."""
     budget = loaded.settings.safety.budget
     sections = {f"{key}.holidays": window.holidays for key, window in _windows(loaded).items()}
     for key, section in (sections | {"safety.budget.holidays": budget.holidays}).items():

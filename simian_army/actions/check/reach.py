@@ -55,7 +55,7 @@ def limits_on_reach(
 
 
 def _demand(monkey: MonkeyEntry, groups: int, context: EngineContext) -> tuple[int, float]:
-    """Return the (faults per run, faults per day) that the monkey needs in order to test all of its workloads.
+    """Return how many faults the monkey must inject to test all of its workloads, as ``(per run, per day)``.
 
     ``groups`` is the number of workloads.
     """

@@ -1,4 +1,4 @@
-"""Find other fleets that use this fleet's ledger. They would share its halts, limits and active faults."""
+"""Find other fleets that use the same ledger as this one, and therefore share its halts, limits and active faults."""
 
 from __future__ import annotations
 
@@ -61,8 +61,8 @@ def _other_writers(
 ) -> Iterator[Evidence]:
     """Report any other fleet or cluster that wrote some of these ledger events.
 
-    Sharing a ledger is normally an error. If the other fleet or cluster stopped writing before ours began, it is only a
-    warning, because ours may be its replacement.
+    Sharing a ledger is normally an error. It is only a warning if the other writer's events all predate our own,
+    because this fleet or cluster may have replaced that one.
     """
     latest: dict[str, AuditEvent] = {}
     own_first = 0

@@ -25,7 +25,7 @@ _BUSY = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
 class Hook(Value):
-    """The ``immune.hook`` webhook. ``mask`` redacts its secrets from text, and ``stopping`` cancels retries."""
+    """The webhook configured in ``immune.hook``. ``mask`` redacts secrets, and setting ``stopping`` cancels retries."""
 
     server: ProbeServer
     mask: Callable[[str], str]
@@ -36,7 +36,7 @@ class Hook(Value):
         return f"the hook at {self.server.host}"
 
     def hand_over(self, case: Json) -> str:
-        """Post a failed rollout to the webhook and describe the result.
+        """Notify the webhook of a failed rollout, and return a message that states whether it accepted the request.
 
         The request is retried with the same ID if there is no response, or if the status is 408, 429 or 5xx. The
         response body is ignored, because it may echo a secret.

@@ -77,7 +77,7 @@ class Responder(Value):
     hook: Hook | None = None
 
     def respond(self, watch: Watch, rollout: Rollout, reason: str) -> Response:
-        """Roll back a rollout if that is allowed. Return what was done, or the reason why nothing was done."""
+        """Undo a failed rollout if rollbacks are allowed. Return the action taken, or the reason for taking none."""
         case, is_dry_run = self._case(watch, rollout, reason), watch.record.run.dry_run
         try:
             plan = self._plan(rollout, case.data)
@@ -190,8 +190,8 @@ class Responder(Value):
     def _check_consent(self, rollout: Rollout, found: Json, advice: str) -> None:
         """Raise Refused unless both the configuration and the workload's owner allow a rollback.
 
-        The error normally suggests a command for rolling back manually. For a workload that is deployed by a GitOps
-        tool, pass ``advice`` to show instead.
+        The error normally suggests a command for rolling back manually. If a GitOps tool deploys the workload, pass
+        ``advice`` to replace that suggestion.
         """
         is_on = self.rollback or self.hook
         if not (is_on and has_opted_in(at(found, "metadata.labels"))):

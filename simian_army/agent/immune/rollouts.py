@@ -22,7 +22,7 @@ from simian_army.safety.opt_in import find_opt_out
 from simian_army.safety.protected import protection
 
 GROUPS_EVERY = 300.0
-"""Seconds between refreshes of the target groups (workloads) that a monkey may affect."""
+"""How long to cache the set of workloads that a monkey may target, in seconds."""
 
 _CANNOT_START = ("CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError")
 
@@ -108,7 +108,7 @@ def remember(known: Mapping[str, Revision], found: Mapping[str, Revision]) -> di
 
 
 class RolloutSteadyState(Value):
-    """The health probes (steady state) to monitor after a rollout, and a filter for the workloads they apply to.
+    """The steady-state probes to run after a rollout, with a filter that selects the workloads to check.
 
     ``name`` identifies the probes in ledger events. It is the name of the monkey that defines them, or ``immune/NAME``
     for an entry in ``immune.watch``.
@@ -139,8 +139,8 @@ def selecting(selector: Selector, protected: tuple[str, ...]) -> Callable[[Targe
 class MonkeyGroups(Struct):
     """A cache of the workloads that a monkey may inject faults into.
 
-    The workloads are found through the monkey's targets, usually pods. Those pods may already be gone by the time a
-    rollout is detected, so the cache is filled in advance.
+    The cache is filled in advance, by listing the monkey's targets (usually pods). Once a rollout has started, a
+    workload's pods may already be gone.
     """
 
     context: EngineContext

@@ -65,11 +65,11 @@ class RolloutSettings(Value):
 
 
 class ImmuneSystem(Struct):
-    """Monitors steady states after faults and rollouts. Create a new instance each time the agent becomes the leader.
+    """Monitors workloads after faults and rollouts. Create a new instance each time the agent becomes the leader.
 
-    ``after_fault`` is the number of seconds to watch after a fault; 0 disables these watches. Faults are read from the
-    ledger, so their watches survive a change of leader. Rollouts are detected by comparing revisions, so a rollout is
-    missed if no agent is the leader at the time. ``rollouts`` is None if rollouts are not watched.
+    ``after_fault`` is how many seconds to keep checking the steady state after a fault; 0 disables this. Faults are
+    read from the ledger, so a new leader can resume the checks. Rollouts are detected by comparing revisions, so a
+    rollout is missed if no agent is the leader at the time. ``rollouts`` is None if rollouts are not watched.
     """
 
     engine: Engine
@@ -89,7 +89,7 @@ class ImmuneSystem(Struct):
         return self.engine.context
 
     def run_once(self) -> None:
-        """Measure each watched steady state once, then look for new faults and rollouts.
+        """Probe the monitored workloads once, then look for new rollouts and recently ended faults to monitor.
 
         Raises:
             LedgerError, PlatformError: the ledger or the workloads could not be read; the next round tries again.
@@ -228,8 +228,8 @@ class ImmuneSystem(Struct):
     def _react(self, watch: Watch) -> None:
         """Limit the damage after the steady-state probes of ``watch`` have failed.
 
-        Revert the active faults on the affected workloads, and block new ones. If the failure followed a rollout, also
-        roll it back if that is allowed.
+        Revert the active faults on the affected workloads, and block further faults. If the probes were monitoring a
+        rollout and rollbacks are allowed, undo the rollout too.
         """
         record, holder = watch.record, self.engine.fault_holder
         conclusion = record.conclude()

@@ -18,10 +18,10 @@ from simian_army.results.measuring import SteadyStateRecord
 from simian_army.results.record import ROLLBACK_CHECK
 
 BAD_IN_A_ROW = 3
-"""The steady state counts as violated after this many consecutive probe failures, since isolated ones are normal."""
+"""The steady state is violated once a probe fails this many times in a row. Occasional failures are normal."""
 
 STALLED_AFTER = 600.0
-"""The minimum number of seconds to wait for another new pod to become ready before a rollout counts as stalled.
+"""A rollout counts as stalled once its number of ready, updated pods has not grown for at least this many seconds.
 
 This matches the Kubernetes default for ``progressDeadlineSeconds``.
 """
@@ -81,7 +81,7 @@ class Watch(Struct):
         return bool(self.progress and self.progress.is_untouched) and not self.most_serving
 
     def wait_out_gap(self, now: float) -> None:
-        """Postpone monitoring while the rollout causes expected downtime, as the ``Recreate`` strategy does.
+        """Postpone monitoring while downtime is expected, for example during a ``Recreate`` rollout.
 
         No sample is recorded, and the downtime does not count towards a probe's ``recovers_within`` limit.
         """
@@ -158,7 +158,7 @@ class RollbackCheck(Struct):
     _passes: int = 0
 
     def measure(self, now: float) -> AuditEvent | None:
-        """Run each probe once. Return the event with the check's result, or None if it is still undecided."""
+        """Run each probe once. Return an event recording whether the workload recovered; None if not yet known."""
         watch = self.watch
         (workload,) = watch.targets.values()
         answers = [answer for answer in watch.record.measure([workload]) if not answer.tolerated]

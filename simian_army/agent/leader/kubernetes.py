@@ -27,9 +27,9 @@ class KubernetesLeaseStore(Struct):
 
     A write succeeds only if the Lease has not changed since it was last read.
 
-    Clocks of different machines are never compared: we take over the Lease once it has stayed unchanged for its whole
-    duration on our own monotonic clock. If the Lease does not exist, it may have been deleted while another agent held
-    it. We therefore create it without a holder, and wait for one full duration before taking it.
+    Clocks of different machines are never compared: we take over once the Lease has gone unchanged for one full lease
+    duration, timed by our own monotonic clock. If the Lease does not exist, it may have been deleted while another
+    agent held it. We therefore create it without a holder, and wait for one full duration before taking it.
 
     ``identity`` is the holder name that is unique to this process, in the form ``actor/pid/random``.
     """
@@ -95,7 +95,7 @@ class KubernetesLeaseStore(Struct):
         return f"simian-army-{self.fleet}"
 
     def _is_free(self, lease: Json) -> bool:
-        """Return True if the Lease was released, or if we have seen it stay unchanged for its whole duration."""
+        """Return True if the Lease was released, or if we have seen no renewal for longer than the lease duration."""
         spec, now = _spec(lease), self.clock.monotonic()
         # A Lease that was only just created has no holder either, but no acquireTime: it must expire first.
         if not _holder(lease) and spec.get("acquireTime"):

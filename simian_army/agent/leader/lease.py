@@ -1,4 +1,4 @@
-"""The leader lease, which one agent per fleet holds at a time. A background thread renews it before it expires.
+"""The leader lease ensures that a fleet has only one leader. A background thread renews the lease before it expires.
 
 ``RenewedLease`` implements the timing for all stores. A store is a resource that only one process can hold: a
 Kubernetes Lease, a PostgreSQL lock or a locked file (see the other modules in this package).
@@ -112,7 +112,7 @@ class RenewedLease(Struct):
         """Acquire the lease. If its holder seems to have died, wait for the lease to expire.
 
         Raises:
-            NotLeader: another process holds the lease, or the store's state is unknown.
+            NotLeader: another process holds the lease, or a request to the lease store failed.
         """
         deadline = self._longest_wait()
         while not self.try_acquire():
@@ -167,7 +167,7 @@ class RenewedLease(Struct):
         return taken is not False
 
     def _longest_wait(self) -> float:
-        """Return the monotonic time by which a dead holder's lease will have expired."""
+        """Return the monotonic time by which the lease will have expired if its current holder has died."""
         return self.clock.monotonic() + self.duration + 2 * self.interval
 
     def _end_if_sent_now(self) -> tuple[float, datetime]:

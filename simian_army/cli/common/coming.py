@@ -32,7 +32,7 @@ class Coming(Value):
 
     - ``game_days``: the game days that are running or were recently interrupted.
     - ``runs``: each monkey's next run, soonest first.
-    - ``no_run``: why no next run is shown even though an agent is running.
+    - ``no_run``: the explanation to show if an agent is running but ``runs`` is empty.
     - ``announced``: the faults that have been announced to their targets' owners.
     - ``awaited``: the runs that are waiting to start after a rollout.
     """

@@ -19,7 +19,7 @@ from simian_army.results.model import EXIT_CODES, Result, result
 
 
 class FailOn(StrEnum):
-    """The values of ``--fail-on``, which make the command fail in more cases.
+    """The values of ``--fail-on``: extra conditions that make the command fail.
 
     - ``UNANALYSED``: fail if an earlier failure of the same test still needs `simian analyse`.
     - ``NOT_TESTED``: fail in that case, and also if nothing was tested.
@@ -44,8 +44,8 @@ def run_test(
 ) -> int:
     """Call ``run`` and return its exit code, or 1 if the ``--fail-on`` condition is met.
 
-    ``tests`` lists what is being tested, as (monkey, target) pairs. With ``--fail-on``, the command fails if one of
-    these tests failed earlier and that failure is still unresolved.
+    ``tests`` lists what is being tested, as (monkey, target) pairs. With ``--fail-on``, the exit code is also 1 if any
+    pair has an unresolved failure from an earlier run.
     """
     if fail_on is None:
         return run().exit_code

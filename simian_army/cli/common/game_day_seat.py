@@ -1,6 +1,6 @@
 """Follow a game day in a terminal.
 
-The terminal shows the game day's progress, reads typed commands, and detects if the process running the game day dies.
+This module shows the game day's progress, reads the user's commands, and detects whether its process has died.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from simian_army.gameday.running_steps import POLL_INTERVAL
 from simian_army.results.model import INTERRUPTED, result
 
 KEYS: Mapping[str, str] = {PAUSE: "p", GO_ON: "c", SKIP: "s", REPEAT: "r", STOP: "stop"}
-"""The text to type for each command. Enter alone continues a game day that is waiting for a person."""
+"""The text to type for each command. If the game day is waiting for the user, just pressing Enter also continues it."""
 
 HOW_TO_TYPE = "Type p (pause), c (continue), s (skip), r (repeat) or stop, then press Enter"
 
@@ -54,7 +54,7 @@ def has_keyboard() -> bool:
 class Seat(Struct):
     """A terminal session that shows a game day's progress and accepts typed commands.
 
-    ``_prompted`` remembers the last pause at which the user was prompted, so that each pause prompts only once.
+    ``_prompted`` is the last pause for which a prompt was shown. It prevents duplicate prompts.
     """
 
     screen: Screen

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def follow(app: App, outcome: Outcome, options: RunOptions, stop: threading.Event) -> None:
-    """Wait for approvals and for the run's faults to end, or until ``stop`` is set."""
+    """Wait for any approvals, and then for the run's faults to end. Return early if ``stop`` is set."""
     if not options.as_json:
         _print_run(app, outcome)
     still_pending = _wait_for_approval(app, outcome, options, stop)

@@ -21,9 +21,9 @@ COLORS: Mapping[Word, str] = {"failed": "red", "inconclusive": "yellow", "not te
 STEADY_STATE_COLORS = {"held": "green", "broken": "red", "inconclusive": "yellow"}
 
 STILL_WATCHED = timedelta(minutes=1)
-"""A rollout's monitor is assumed to have stopped if it writes nothing to the ledger for this long.
+"""Monitoring of a rollout is assumed to have stopped after this much time without a new ledger event.
 
-A running monitor records its samples more often than this.
+During monitoring, samples are written at shorter intervals.
 """
 
 
@@ -77,7 +77,7 @@ def read_last_run(context: Context, *, is_led: bool) -> LastRun | None:
 
 
 def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
-    """Return the result of the latest rollout that the agent monitored, or None if there was none in 24 hours."""
+    """Return the result of the latest rollout that the agent monitored in the last 24 hours, if any."""
     now, ledger = context.clock.now(), context.ledger
     first = ledger.first_seq(now - timedelta(days=1))
     seen = ledger.with_key(f"{ROLLOUT}/", after=first - 1) if first else ()

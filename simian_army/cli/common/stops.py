@@ -15,9 +15,10 @@ from simian_army.safety.halts.reader import SourceAnswer, unreadable
 
 
 def halts_json(answers: Sequence[SourceAnswer]) -> Iterator[dict[str, Any]]:
-    """Yield JSON documents that describe each place where a halt can be set, such as the ledger or the halt file.
+    """Yield the state of each halt source, such as the ledger or the halt file, as JSON objects.
 
-    Each halt gets one document. A place that has no halts, or cannot be read, gets a document that says so.
+    There is one object per halt. A source with no halts yields ``halted: false``, and an unreadable source yields
+    ``halted: null`` with the error.
     """
     for answer in answers:
         place = {"source": answer.source.name, "where": answer.source.where}
@@ -75,7 +76,7 @@ def print_next_steps(run: str, group: str, indent: int) -> None:
 
 
 def stopped_groups_json(attempts: Sequence[Attempt]) -> Iterator[dict[str, Any]]:
-    """Yield a JSON document for each blocked workload, with the failed run that blocks it."""
+    """Yield a JSON document for each workload on which new faults are blocked because a run failed."""
     for attempt in attempts:
         if attempt.stopped:
             stopped = {"since": attempt.stopped.since.isoformat(), "outcome": attempt.stopped.outcome}

@@ -44,8 +44,8 @@ class DayFile(Value):
 class Starter(Struct):
     """Runs the game days that users start from the console, each in its own thread, until the console exits.
 
-    ``_led`` maps game day ids to threads, and ``_stops`` maps threads to their stop events. ``_read`` caches each
-    parsed file with its inode, change time and size.
+    ``_led`` maps each game day's id to its future, and ``_stops`` maps that future to the event that stops the game
+    day. ``_read`` caches each parsed file with its inode, change time and size.
     """
 
     console: Console
@@ -95,7 +95,7 @@ class Starter(Struct):
         return day in self._led and not self._led[day].done()
 
     def error(self, day: str) -> str:
-        """Return the message of the exception that ended a game day run by this console; empty if there is none."""
+        """Return the error message if this console ran the game day and it crashed, or else an empty string."""
         thread = self._led.get(day)
         return str(thread.exception() or "") if thread and thread.done() else ""
 
@@ -132,7 +132,7 @@ class Starter(Struct):
 
 
 def order(visit: Visit) -> Answer:
-    """Record a command, such as pause or stop, in the ledger for whichever process is running the game day.
+    """Send a command, such as pause or stop, to a running game day by writing the command to the ledger.
 
     Raises:
         SimianError: nothing was recorded.

@@ -1,4 +1,4 @@
-"""Read the displayed game day from the ledger, regardless of which process is running it."""
+"""Load a game day from the ledger for display in the console. The game day may be running in another process."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ class ShownDay(Value):
 
     @property
     def latest(self) -> datetime:
-        """The latest time at which the game day's state is known.
+        """The current time if the game day is running; otherwise, the time of its last event.
 
-        This can be later than ``now`` if the game day runs on a machine whose clock is ahead of the console's.
+        The result is never earlier than the last event, even if that was recorded on a machine whose clock is ahead.
         """
         return max(self.now, self.events[-1].at) if self.is_live else self.events[-1].at
 

@@ -31,7 +31,7 @@ STEP, PLANNED, PAUSE, WAITED, OPEN_END = "step", "planned", "pause", "waited", "
 """
 
 OPEN_END_SHARE = 0.12
-"""The width of a wait with no known end, as a fraction of the timeline's known duration."""
+"""The width at which to draw an open-ended wait, as a fraction of the rest of the timeline."""
 
 TICKS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200)
 """The possible intervals between axis ticks, in seconds."""
@@ -40,7 +40,7 @@ MOST_TICKS = 8
 
 
 class Stretch(Value):
-    """A segment in the timeline row of step ``number``, from ``start`` to ``end`` in Unix seconds.
+    """A segment of one step's row in the timeline. ``start`` and ``end`` are Unix times in seconds.
 
     A wait between two steps is shown in the row of the later step.
     """
@@ -72,7 +72,8 @@ class Row(Value):
 class TimeLine(Value):
     """A game day's timeline.
 
-    ``now`` is the current time's position as a percentage from the left, or None if the game day is not running.
+    ``now`` is the position of the current time, as a percentage of the width. It is None unless the game day is
+    running.
     """
 
     axis: Axis
@@ -121,7 +122,10 @@ def _waits(shown: ShownDay) -> Iterator[Stretch]:
 
 
 def _planned(shown: ShownDay, open_end: float) -> Iterator[Stretch]:
-    """Yield segments for upcoming steps and their waits. A wait for confirmation is drawn ``open_end`` seconds long."""
+    """Yield timeline segments for the upcoming steps and the waits before them.
+
+    A wait for confirmation has no known end, so it is drawn as if it lasted ``open_end`` seconds.
+    """
     day = shown.progress
     if not shown.is_live or day.stopped:
         return
@@ -170,7 +174,7 @@ def _hold(planned: PlannedStep) -> float:
 
 
 def _ticks(shown: ShownDay, axis: Axis, until: float) -> Iterator[Tick]:
-    """Yield axis ticks at round times in the fleet's time zone, up to ``until``."""
+    """Yield evenly spaced axis ticks up to ``until``, aligned to the clock in the configured time zone."""
     least = axis.seconds / MOST_TICKS
     every = next((seconds for seconds in TICKS if seconds >= least), ceil(least / 86400) * 86400)
     offset = (shown.latest.astimezone(shown.zone).utcoffset() or timedelta(0)).total_seconds()

@@ -84,7 +84,7 @@ def _read(starter: Starter, query: Mapping[str, str]) -> Mapping[str, object]:
 
 
 def _waits_for_resume(shown: ShownDay) -> bool:
-    """Return True if the game day is waiting for a halt to be lifted, in which case its headline shows the halt."""
+    """Return True if the game day is waiting for a halt to be lifted."""
     day = shown.progress
     return shown.is_live and not day.stopped and day.wait is not None and day.wait.what == FOR_RESUME
 
@@ -137,7 +137,7 @@ def _most_urgent(recent: Sequence[ListedDay]) -> str:
 
 
 def _deeds(shown: ShownDay) -> Iterator[tuple[datetime, str]]:
-    """Yield the entries of a game day's activity log: who started it or sent a command, and when."""
+    """Yield the activity log entries, which show who started the game day or sent it a command, and when."""
     for event in shown.events:
         data = DayStartData.of(event) if event.phase is Phase.GAMEDAY else DayStartData()
         if data.what == DAY_STARTED:

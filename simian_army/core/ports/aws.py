@@ -49,7 +49,7 @@ class AwsPort(Protocol):
 
         Instances that are gone or unreadable are omitted. ``expected`` is an instance state, such as ``running``. An
         instance in that state may be returned in a short form that is much faster to read, with only its ``State`` and
-        the ``Tags`` that hold a fault's mark.
+        the ``Tags`` that record an active fault.
         """
         ...
 

@@ -104,7 +104,7 @@ class KubernetesNearPort(KubernetesPort, Protocol):
 
 
 class KubernetesServicePort(KubernetesNearPort, Protocol):
-    """A Kubernetes port that can also find the other objects that use a Service."""
+    """Extends the Kubernetes interface with methods for finding the objects that use a Service."""
 
     def list_each(self, kinds: Sequence[str], scope: str) -> Mapping[str, Sequence[dict[str, Any]] | PlatformError]:
         """Return all objects of each kind in one namespace, or in all namespaces if ``scope`` is empty.
@@ -124,7 +124,7 @@ class KubernetesServicePort(KubernetesNearPort, Protocol):
 
 
 class KubernetesEvictPort(KubernetesBatchPort, Protocol):
-    """A Kubernetes port that can also find pods and evict them in bulk."""
+    """A Kubernetes client interface with additional methods to find pods and evict them in bulk."""
 
     def find(self, selector: Selector) -> Sequence[Target]:
         """Return all targets that match the selector, as ``Platform.find`` does."""
@@ -233,7 +233,7 @@ class PodReadPort(Protocol):
 
 
 class KubernetesResiliencePort(KubernetesCreatePort, KubernetesServicePort, Protocol):
-    """A Kubernetes port that can also run the test pods of resilience tests."""
+    """The Kubernetes operations that resilience tests need in order to run their test pods."""
 
     @property
     def clock(self) -> Clock:
@@ -270,7 +270,7 @@ class CommandResult(Value):
 
 
 class KubernetesExecPort(KubernetesPort, Protocol):
-    """A Kubernetes port that can also run commands in containers, if the configuration allows it."""
+    """A ``KubernetesPort`` that can also run commands in containers, if the configuration allows it."""
 
     def check_exec_enabled(self) -> None:
         """Check that the configuration allows faults to run commands in containers.
@@ -337,7 +337,7 @@ class SecretsPort(Protocol):
 
 
 class KubernetesSecretPort(KubernetesPort, Protocol):
-    """A Kubernetes port that can also read and write Secrets, in any namespace."""
+    """Extends the ``KubernetesPort`` interface with read and write access to Secrets in any namespace."""
 
     def secrets(self) -> SecretsPort:
         """Return the port for Secrets."""

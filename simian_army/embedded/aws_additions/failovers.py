@@ -1,4 +1,4 @@
-"""Code shared by the embedded RDS and ElastiCache: gradual failovers, their events, and field overrides for tests."""
+"""Shared code for simulating RDS and ElastiCache failovers, and for overriding API response fields in tests."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class Failovers(Addition):
 
     - ``is_paused``: if True, reading the events does not advance failovers.
     - ``fields``: values that override those in moto's ``Describe*`` responses, keyed by resource name.
-    - ``failovers``: the database or cache name of each accepted failover.
+    - ``failovers``: the names of the databases and caches for which a failover request was accepted.
     """
 
     def __init__(self) -> None:

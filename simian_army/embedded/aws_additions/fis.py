@@ -21,7 +21,8 @@ class Fis(Addition):
     """Simulates FIS experiments, which change no resources and run until they are stopped or a test calls ``end``.
 
     - ``experiments``: all experiments, by id. ``lever``: the status of the safety lever.
-    - ``choices``: the ARNs that each target resolves to, by target name. The default is its ``resourceArns``.
+    - ``choices``: the ARNs that each target resolves to, by target name. A target that is not listed resolves to its
+      own ``resourceArns``.
     - ``is_slow``: if True, an experiment stays in a transient state, such as ``initiating``, until a test calls
       ``advance``. Otherwise, it advances whenever it is read.
     """
@@ -51,8 +52,7 @@ class Fis(Addition):
     def end(self, experiment: Body, status: str, reason: str = "Experiment completed.") -> None:
         """Set the status of an experiment and its actions.
 
-        In this simulation, an action that waits for another (``startAfter``) does not start until the status is set to
-        ``completed``.
+        In this simulation, actions with ``startAfter`` start only when the experiment is set to ``completed``.
         """
         now = self.clock.now()
         change = {"state": {"status": status, "reason": reason}, **({"endTime": now} if status in _ENDED else {})}

@@ -22,7 +22,7 @@ class PageSizes(Addition):
     """
 
     def answer(self, request: AwsRequest) -> HttpAnswer:
-        """Return an AWS error if the request's page size is invalid. Otherwise, forward it to the next handler."""
+        """Return an AWS error if the page size is invalid. Otherwise, forward the request to the next handler."""
         error = _page_size_error(request)
         return write_error(request, error) if error else request.pass_on()
 

@@ -53,7 +53,7 @@ class Rds(Failovers):
         return {"PendingMaintenanceActions": listed}
 
     def failover_db_cluster(self, request: AwsRequest) -> Body:
-        """Start a cluster failover. moto swaps the writer immediately, but responses show the new writer only later."""
+        """Start a cluster failover. moto fails over instantly, so hide the new writer for a while to mimic AWS."""
         name = request.params["DBClusterIdentifier"]
         if self._is_failing_over(name):
             raise AwsError("InvalidDBClusterStateFault", f"DB cluster {name} is not in available state")

@@ -1,4 +1,4 @@
-"""Simulate ARC zonal shifts, which moto lacks, and the related resource attributes, which moto does not store."""
+"""Add Application Recovery Controller (ARC) zonal shifts and their related resource attributes to moto."""
 
 from __future__ import annotations
 

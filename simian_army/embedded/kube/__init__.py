@@ -1,4 +1,4 @@
-"""The embedded Kubernetes: a small API server with controllers on 127.0.0.1, for the demo and for tests."""
+"""An embedded Kubernetes cluster for the demo and tests: a small API server on 127.0.0.1, plus controllers."""
 
 from simian_army.embedded.kube.server import KubeServer
 

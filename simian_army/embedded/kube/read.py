@@ -174,7 +174,7 @@ def versioned(obj: Json, resource: Resource) -> Json:
 
 
 def listed(cluster: Cluster, items: list[Json], wanted: str, resource: Resource, head: Json) -> Json:
-    """Return a list of objects in the response format ``wanted``. ``head`` is the list's metadata.
+    """Build the response to a list request, in the format named by ``wanted``. ``head`` is the list's metadata.
 
     Raises:
         ApiError: 406 if the format applies only to single objects.

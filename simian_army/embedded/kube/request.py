@@ -1,4 +1,4 @@
-"""Parse requests to the embedded Kubernetes. Unsupported features are rejected, never silently ignored."""
+"""Parse requests to the embedded Kubernetes API server. Unsupported features are rejected, never silently ignored."""
 
 from __future__ import annotations
 

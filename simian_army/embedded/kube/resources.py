@@ -158,7 +158,7 @@ class Catalogue:
         return next((r for r in self._by_path.values() if kind in (r.kind, r.plural, r.id)), None)
 
     def learn(self, change: StoreEvent) -> None:
-        """Update the resources after a CustomResourceDefinition changes."""
+        """Add, update or remove an API resource type when its CustomResourceDefinition changes."""
         if change.key.resource != CRD.id:
             return
         for resource in defined(change.old or {}):

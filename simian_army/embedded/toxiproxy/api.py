@@ -26,7 +26,7 @@ class Api:
         self._rng = rng
 
     async def answer(self, request: Request) -> Reply:
-        """Return the response to one request, including error responses."""
+        """Handle one request. API errors are returned as HTTP responses instead of being raised."""
         if cleaned(request.path) != request.path:
             return Reply(301, headers={"Location": cleaned(request.path)})
         routes, names = _find_routes(request.path)

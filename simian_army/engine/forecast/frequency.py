@@ -22,9 +22,9 @@ WEEK = timedelta(days=7)
 
 
 class Frequency(Value):
-    """How often a group gets faults.
+    """How often faults are injected into a group, such as a workload.
 
-    ``planned`` is its number of faults in this forecast, and ``expected`` is its average number of faults per week.
+    ``planned`` counts the group's faults in this forecast, and ``expected`` is the weekly average.
     """
 
     planned: int
@@ -70,7 +70,7 @@ class FrequencyEstimate(Struct):
     def add_refused(self, checked_fault: CheckedFault) -> None:
         """Record a denied fault, and note whether the denial is permanent.
 
-        A denial is permanent if its guard is not listed in ``self.temporary``, or if it needs a manual fix such as
+        A denial is permanent if it comes from a guard outside ``self.temporary``, or needs a manual fix such as
         adding replicas (``fix.change == "other"``). The estimate then omits the target's group, unless the forecast
         includes another fault for that group.
         """
@@ -81,7 +81,7 @@ class FrequencyEstimate(Struct):
 
     @property
     def tried(self) -> Collection[str]:
-        """The groups that the forecast has selected for a fault at least once, whether or not it was allowed."""
+        """The workloads that the forecast has selected for at least one fault, even if a guard denied that fault."""
         return self._tried | self._planned.keys()
 
     def over(self, days: timedelta) -> Mapping[str, Frequency]:

@@ -1,4 +1,4 @@
-"""Simulate the ledger's contents at a future time, assuming that all runs until then pass."""
+"""Simulate the ledger's contents at a future time, assuming that every run before then succeeds."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from simian_army.core.targets import places_of
 from simian_army.core.values import replace
 
 BEGUN = timedelta(seconds=1)
-"""A simulated fault starts this long after its run's scheduled time, because real faults also start slightly later."""
+"""The simulated delay between a run's scheduled time and its faults. Real faults also take a moment to start."""
 
 WHOLE = timedelta(minutes=1)
 """The assumed recovery time of a group."""
@@ -86,7 +86,8 @@ class SimulatedLedger(Struct):
     def advance(self, now: datetime) -> None:
         """Advance the simulation to ``now``.
 
-        Faults that have expired are treated as reverted, and are recorded as passed after the assumed recovery time.
+        Expired faults are treated as reverted. Once a fault's assumed recovery time has elapsed, its outcome is
+        recorded as a pass.
         """
         self.now = now
         for fault in self._open:
@@ -135,7 +136,7 @@ class SimulatedLedger(Struct):
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
         """Return an ``(INTENDED event, None)`` pair for each fault that has no outcome yet.
 
-        In ``Ledger.without_outcome``, the second item is the event that ended the fault. The simulation omits it.
+        In ``Ledger.without_outcome``, the second item is the event that ended the fault. Here, it is always None.
         """
         begun = [_event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open]
         return [*((event, None) for event in begun), *self._stuck()]

@@ -33,7 +33,7 @@ class Forecast:
     - ``due``: the groups that have priority because they have gone too long without a fault.
     - ``exposure``: how many targets the monkey may select at the current stage of its gradual ramp-up.
     - ``rates``: each group's average number of faults per run; None if faults are spread evenly over all targets.
-    - ``exact``: False if an earlier fault would replace a target, such as a pod, so the real run may pick differently.
+    - ``exact``: False if the real run may select other targets, for example because an earlier fault replaces a pod.
     - ``reports_only``: True if the monkey is read-only.
     """
 
@@ -61,7 +61,7 @@ class Forecast:
 class ScreenedCandidates(NamedTuple):
     """A monkey's targets after they have been checked for eligibility.
 
-    ``candidates`` says which targets are eligible for a fault. ``neighbours`` indexes all targets, eligible or not, so
+    ``candidates`` holds the results of the eligibility check. ``neighbours`` indexes all targets, eligible or not, so
     that guards can look up the rest of a target's group.
     """
 
@@ -105,12 +105,12 @@ def forecast_screened(
     screened: ScreenedCandidates,
     on_injection: Callable[[Run, CheckedFault], None] = lambda _run, _checked: None,
 ) -> Forecast:
-    """Forecast a run at the time that ``context.clock`` shows, for targets that are already known to be eligible.
+    """Forecast a run that starts at ``context.clock.now()``, given targets that are already known to be eligible.
 
     ``on_injection`` is called for each fault that would be injected, before the next one is selected.
 
     Raises:
-        PlatformError, LedgerError: a step could not read the platform or the ledger.
+        PlatformError, LedgerError: the platform or the ledger cannot be read.
     """
     run = new_run(context, entry, context.clock.now())
     selection, reports_only = select_targets(context, entry, run, screened.candidates), not entry.monkey.needs.faults

@@ -1,4 +1,4 @@
-"""A caching wrapper around a platform, for forecasts of many runs."""
+"""Cache a platform's responses, so that a forecast does not repeat the same requests for every simulated run."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ Answer = TypeVar("Answer")
 class CachedPlatform(Struct):
     """Wraps a platform and caches its responses for a forecast.
 
-    ``most`` limits how many targets are fetched individually. ``affected`` holds the ids of the targets that currently
-    have a fault, by group. They are reported as ready, because their faults will have ended by the time of the
-    simulated run.
+    ``most`` is the maximum number of targets to fetch individually. ``affected`` maps each group to the ids of its
+    targets that have an active fault. These targets are reported as ready, because their faults will have ended by the
+    time of the simulated run.
     """
 
     platform: Platform
@@ -118,10 +118,10 @@ class PreparedFault(Value):
         return self.kind.blast_radius(fault) if self.cached_platform.knows(fault.target) else None
 
     def prepare(self, fault: Fault) -> Json | None:
-        """Return the fault's undo data from the wrapped ``prepare`` method, caching the result.
+        """Call the real fault kind's ``prepare`` method, and return the undo data. The result is cached.
 
-        Skip the call and return None if the target already has an active fault. Do the same if the target is not cached
-        and the forecast has reached its limit on the number of targets to read.
+        Skip the call and return None if the target already has an active fault. The call is also skipped for uncached
+        targets once the forecast has read the maximum number of targets.
         """
         if not self._may_read(fault):
             return None

@@ -26,7 +26,7 @@ CORRECT_LABELS = Fix(
 
 
 class PaceCheck(Value):
-    """Deny faults in groups that this run skips because of the monkey's per-group frequency (`each_group`).
+    """Deny faults in a group if this run skips it. The monkey's `each_group` sets how often a group is targeted.
 
     ``members`` are the eligible members of the group.
     """
@@ -38,7 +38,10 @@ class PaceCheck(Value):
     members: Sequence[Target]
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check whether it is the group's turn for a fault at ``scene.now``. A manual run is always allowed."""
+        """Check whether the run at ``scene.now`` would select the target's group, given the group's fault frequency.
+
+        A manual run never skips a group at random.
+        """
         pace = pace_of(self.entry, self.members)
         if not isinstance(pace, Pace):
             return Verdict(GUARD, allowed=False, reason=pace or "no fault frequency is set", fix=CORRECT_LABELS)
@@ -61,9 +64,9 @@ class EmptyModeCheck(Value):
     eligible: int
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny the fault in future scheduled runs, which would select no target.
+        """Deny the fault in scheduled runs, because the monkey's ``mode`` rounds down to zero targets.
 
-        Allow it at the current time, because a manual run can name its target.
+        Allow it in an immediate manual run, where the user can choose the target.
         """
         by_hand = scene.now <= self.now
         suffix = "; you can still run the monkey with --target" if by_hand else ", as percentages are rounded down"
@@ -72,7 +75,7 @@ class EmptyModeCheck(Value):
 
 
 class DryRunCheck(Value):
-    """Deny faults in dry-run mode, so that ``simian why`` can list the dry run among its reasons.
+    """Deny faults in dry-run mode, so that ``simian why`` reports this mode as a reason why nothing is injected.
 
     ``monkey`` is the name of the monkey that is in dry-run mode, or empty if the whole fleet is. ``also`` describes
     any other setting that must be changed before real faults can be injected.

@@ -123,8 +123,8 @@ class CachedHalts(Struct):
 class Simulation(Struct):
     """Simulates several days of scheduled runs in chronological order, without writing anything.
 
-    It assumes that the targets do not change, and that every fault passes. Each run takes into account the faults that
-    earlier runs would inject. ``inexact`` names the monkeys whose forecasts are only approximate, because earlier
+    It assumes that the targets do not change, and that no fault causes harm. Each run takes into account the faults
+    that earlier runs would inject. ``inexact`` names the monkeys whose forecasts are only approximate, because earlier
     faults would replace some of their targets.
     """
 

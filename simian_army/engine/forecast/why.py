@@ -41,7 +41,7 @@ GROUPS = 10
 
 
 class LaterAnswer(Value):
-    """The guards' predicted decision on a fault in the future run that is scheduled for ``at``.
+    """A prediction of whether the guards will allow a fault in a future run. ``at`` is the time of that run.
 
     ``changed`` holds the verdicts of the guards that would decide differently than they do now, and ``denied`` holds
     all denials.
@@ -109,7 +109,7 @@ class UpcomingFires(Value):
 
 
 class CurrentAnswer(NamedTuple):
-    """The result of running one monkey's guards at the current time. ``scene`` is the guards' input."""
+    """The guards' verdicts on whether one monkey may inject a fault right now. ``scene`` is the guards' input."""
 
     entry: ConfiguredMonkey
     scene: Scene
@@ -154,8 +154,8 @@ class WhyReport:
     def about(self, target: Target) -> list[MonkeyAnswer]:
         """Check whether each monkey could inject a fault into the target. Return one result per monkey and fault.
 
-        If the target is a group, such as a Deployment, only its first pod or instance is checked, since they are all
-        created from the same template.
+        If the target is a group, such as a Deployment, only its first pod or instance is checked, because all members
+        of a group are created from the same template.
         """
         return [answer for entry in self.entries.values() for answer in self._answers(entry, target)]
 
@@ -231,7 +231,7 @@ class WhyReport:
         return next((verdict.fix.text for verdict in denied if verdict.fix), "") if scene.dry_run else ""
 
     def _unchecked_answer(self, entry: ConfiguredMonkey, fault: Fault, error: Refused | PlatformError) -> MonkeyAnswer:
-        """Return the result for a fault that the guards cannot check because its effects are unknown."""
+        """Return a denial for a fault that could not be checked by the guards because of ``error``."""
         denied = [denial(fault.kind if isinstance(error, Refused) else "platform", str(error))]
         later = [LaterAnswer(at, allowed=False, changed=(), denied=denied) for at in self._next_runs(entry)]
         return MonkeyAnswer(entry.name, entry.use, fault.kind, fault.target, denied, entry.selectors, later=later)
@@ -276,7 +276,7 @@ class Advice(Value):
 
 
 def advice(answer: MonkeyAnswer, commands: CommandBuilder) -> Advice:
-    """Return the time of the next run that would allow the fault or, if there is none, the changes needed."""
+    """Return the next run time at which the fault would be allowed. If there is none, suggest how to allow it."""
     if answer.target is None:
         return Advice(None, ())
     possible = next((later for later in answer.later if later.allowed), None)

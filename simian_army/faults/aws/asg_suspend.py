@@ -100,7 +100,7 @@ class AsgSuspend(Value):
         return Evidence(holds=False, detail=f"{', '.join(steps)}; not visible yet", under_way=True)
 
     def _step(self, fault: Fault, mark: Mark, obj: Json, steps: list[str]) -> Evidence | None:
-        """Take the next step of the revert and add it to ``steps``. Return the result once the revert is complete."""
+        """Perform the next step of the revert, noting it in ``steps``. Return the result, or None if not finished."""
         marked_by_us, suspended = self.port.has_mark(obj, mark), _suspended(obj)
         if not marked_by_us and self.port.describe_marks(obj):
             return Evidence(
@@ -124,7 +124,7 @@ class AsgSuspend(Value):
 
 
 def _ours(fault: Fault) -> list[str]:
-    """Return the processes that this fault suspended, according to its undo data. Invalid names are ignored."""
+    """Return the Auto Scaling processes that this fault suspended. Invalid names in its undo data are ignored."""
     listed = (fault.undo or {}).get("processes")
     return [name for name in listed if name in PROCESSES] if isinstance(listed, list) else []
 

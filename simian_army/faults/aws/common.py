@@ -43,7 +43,7 @@ class MomentaryFault(Value):
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {}
     afterwards: ClassVar[str]
-    """The reason that the fault needs no revert. It is shown in the result."""
+    """Why the fault does not need to be reverted. This text is shown in the fault's result."""
 
     def blast_radius(self, fault: Fault) -> Selector | None:
         del fault
@@ -55,7 +55,7 @@ class MomentaryFault(Value):
 
 
 def node_refusal(obj: Json) -> str:
-    """Return the reason to refuse an instance or group that runs Kubernetes nodes, or else an empty string."""
+    """If the instance or group runs Kubernetes nodes, return an error message; otherwise an empty string."""
     tag = next((key for key in sorted(obj["Tags"]) if key.startswith(_NODE_TAG_PREFIXES)), "")
     if not tag:
         return ""

@@ -139,7 +139,7 @@ class InstanceStop(Value):
         return {"state": "running", **({"schedule": True} if self.port.can_schedule_start() else {})}
 
     def warnings(self, fault: Fault) -> Iterator[str]:
-        """Warn about each side effect that applies to this instance and is listed in the ``accept`` parameter."""
+        """Warn about the risks of stopping this instance that the user has acknowledged in the ``accept`` parameter."""
         obj = self.port.get(fault.target) if fault.params.get("accept") else None
         if obj is not None:
             yield from filter(None, (self._risk(fault, obj, str(risk)) for risk in fault.params["accept"]))
@@ -212,8 +212,8 @@ class InstanceStop(Value):
     def _start_all(self, reverts: Sequence[_Revert], instances: Mapping[str, Json]) -> Start:
         """Try to start all the instances with a single request.
 
-        Return a function that the caller must then call for each instance. If the batch request failed, that function
-        starts the instance individually; otherwise it does nothing. A throttled request raises ``Throttled`` instead.
+        Return a fallback function to call for each instance. The fallback starts the instance if the batch request
+        failed, and otherwise does nothing. If AWS throttles the batch request, raise ``Throttled``.
         """
         found = [(revert, instances.get(revert.fault.target.id)) for revert in reverts]
         to_start = [revert.fault.target for revert, obj in found if obj and self._must_start(revert, obj)]
@@ -254,7 +254,7 @@ class InstanceStop(Value):
         return step(revert, obj, start)
 
     def _risk(self, fault: Fault, obj: Json, risk: str) -> str:
-        """Explain why ``risk``, such as ``public-address``, applies to stopping this instance.
+        """Describe one risk of stopping this instance. ``risk`` is its name, such as ``public-address``.
 
         Return an empty string if the risk does not apply.
         """
@@ -349,9 +349,9 @@ class InstanceStop(Value):
 
 
 def _scheduled(fault: Fault) -> bool:
-    """Return whether the fault created a restart schedule.
+    """Return whether the fault scheduled an automatic restart of the instance.
 
-    This reads the undo data, because the configuration may have changed since the injection.
+    This uses the data saved for the revert, because the configuration may have changed since the injection.
     """
     return bool((fault.undo or {}).get("schedule"))
 

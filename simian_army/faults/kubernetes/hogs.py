@@ -135,9 +135,9 @@ class CpuHog(HogFault):
 class MemoryHog(HogFault):
     """Consume memory on the target's node, from a separate pod.
 
-    - Takes effect once that pod has filled its memory. Its memory request equals its limit, so it does not start on a
-      node with too little unreserved memory.
-    - The pod requests 0.1 cores per GiB, up to one core. If filling the memory takes more than 15 s (enough for about
+    - Takes effect once that pod has allocated the memory. The pod's memory request equals its limit, so it does not
+      start on a node with too little unreserved memory.
+    - The pod requests 0.1 cores per GiB, up to one core. If the allocation takes more than 15 s (enough for about
       30 GiB), the fault is reported as having no effect.
     - Pods that use more memory than they requested may be evicted, so the guards count the target as unavailable.
     """
@@ -167,7 +167,7 @@ class MemoryHog(HogFault):
 
 
 def _millicores(size: int) -> int:
-    """Return the millicores needed to fill ``size`` MiB of memory before the fault's effect is checked."""
+    """Return a CPU limit, in millicores, that lets the pod write ``size`` MiB before the fault's effect is checked."""
     return min(1000, max(100, size // 10))
 
 

@@ -29,8 +29,8 @@ _IGNORED_BY_AUTOSCALER = (
 )
 """Key prefixes of the taints that the cluster autoscaler ignores.
 
-The fault's default key has one of these prefixes. Without one, the autoscaler would assume that new nodes have
-the taint too, because it uses an existing node as its template when it plans a scale-up.
+When the autoscaler plans a scale-up, it uses an existing node as a template, and assumes that new nodes will have the
+same taints. The fault's default taint key uses one of these prefixes to avoid that.
 """
 
 TAINT_KEY = f"{_IGNORED_BY_AUTOSCALER[0]}/simian-army"
@@ -41,8 +41,8 @@ _VALUE = re.compile(rf"({_NAME})?")
 class NodeTaint(KubernetesFault):
     """Taint a node.
 
-    - `NoExecute` ignores PodDisruptionBudgets and also evicts DaemonSet pods. It takes effect once all pods that do not
-      tolerate the taint are terminating or gone, and is denied if one of them has no controller.
+    - `NoExecute` ignores PodDisruptionBudgets and also evicts DaemonSet pods. The fault takes effect once all pods that
+      do not tolerate the taint are terminating or gone. It is denied if any such pod has no controller.
     - The revert removes the taint only if it is unchanged.
     """
 
@@ -138,7 +138,7 @@ class NodeTaint(KubernetesFault):
     check_params = _taint
 
     def _read_without(self, fault: Fault, taint: Json) -> dict[str, Any]:
-        """Read the node, and refuse it if it already has a taint with the same key and effect as ``taint``."""
+        """Return the node. Raise Refused if one of its taints has the same key and effect as ``taint``."""
         node = read_target(self.port, fault)
         key, effect = taint["key"], taint["effect"]
         if (key, effect) in [(present.get("key"), present.get("effect")) for present in _taints(node)]:
@@ -167,7 +167,7 @@ _TOLERATIONS = "spec.tolerations"
 
 
 def _pods_with_tolerations(node: str) -> Selector:
-    """Return a selector that matches every pod on the node, and also fetches each pod's tolerations."""
+    """Return a selector for all pods on the node, with their tolerations included in ``Target.facts``."""
     return replace(pods_on_nodes([node]), facts=(_TOLERATIONS,))
 
 

@@ -20,7 +20,7 @@ MISSING_IMAGE = "simian-army.invalid/pod-failure:1"
 
 _STATIC_POD = "kubernetes.io/config.mirror"
 _IMAGE_ERRORS = ("ErrImage", "ImagePull", "InvalidImage", "RegistryUnavailable")
-"""Prefixes of the ``waiting`` reasons that mean a container's image cannot be pulled."""
+"""A container's image cannot be pulled if its ``state.waiting.reason`` starts with one of these prefixes."""
 
 
 class PodFailure(KubernetesFault):
@@ -49,7 +49,7 @@ class PodFailure(KubernetesFault):
     revert_permissions = permissions
 
     def effect_delay(self, fault: Fault) -> float:
-        """Return the pod's grace period: the seconds for which a container that ignores SIGTERM keeps running."""
+        """Return the pod's grace period in seconds. A container that ignores SIGTERM keeps running for that long."""
         return float((fault.undo or {}).get("grace") or 0)
 
     @staticmethod
@@ -157,7 +157,7 @@ def _restore_images(pod: Json, images: Json, new_images: Json) -> UndoPatch:
 
 
 def _was_stopped(status: Json, restarts_before: int) -> bool:
-    """Return whether the kubelet has stopped a container: it is waiting for its image, or has since restarted."""
+    """Return whether the kubelet has stopped a container, as shown by an image error or a higher restart count."""
     reason = value_at(status, ("state", "waiting", "reason"))
     if isinstance(reason, str) and reason.startswith(_IMAGE_ERRORS):
         return True

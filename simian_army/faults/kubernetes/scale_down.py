@@ -31,8 +31,8 @@ class ScaleDown(FieldFault):
     """Scale a Deployment or StatefulSet down.
 
     - Takes effect once all excess pods (for a StatefulSet, at least one) are terminating or gone.
-    - Denied if `to` is below a HorizontalPodAutoscaler's `minReplicas`. `to: 0` is allowed, because it disables the
-      autoscaler, except with KEDA. With any other value, the autoscaler may still scale the workload back up.
+    - Denied if `to` is below a HorizontalPodAutoscaler's `minReplicas`. `to: 0` disables the autoscaler, so it is
+      allowed unless KEDA manages the workload. If `to` is above 0, the autoscaler may still scale the workload back up.
     - Denied for a StatefulSet that deletes volume claims on scale-down.
     """
 
@@ -65,7 +65,7 @@ class ScaleDown(FieldFault):
         return pods_of_workload(fault.target)
 
     def most_unavailable(self, fault: Fault) -> int:
-        """Return the number of pods above the replica count that `to` specifies."""
+        """Return how many pods the scale-down removes."""
         replicas = fault.target.facts.get("replicas")
         if not isinstance(replicas, int):
             raise PlatformError(f"{fault.target} does not specify its number of replicas (spec.replicas)")

@@ -76,7 +76,7 @@ class ZoneOutage(KubernetesFault):
         return "already cordoned" if fault.target.facts.get("unschedulable") is True else ""
 
     def blast_radius(self, fault: Fault) -> Sequence[Selector] | None:
-        """The other nodes of the zone, and every pod on any node in the zone.
+        """The other nodes in the target's zone, and all pods in that zone.
 
         Once ``prepare`` has chosen the nodes to cordon, only those are included. A node that joins the zone later is
         not affected.

@@ -1,4 +1,4 @@
-"""The ``proxy-latency`` fault: disrupt the connections through a toxiproxy proxy by adding toxics."""
+"""The ``proxy-latency`` fault: use toxiproxy to delay or otherwise disrupt the connections through a proxy."""
 
 from __future__ import annotations
 

@@ -31,16 +31,16 @@ from simian_army.scheduler.fire_times import upcoming
 
 LIST_EVERY, LIST_AT_LEAST_EVERY = 2.0, 60.0
 IDLE_SHARE = 50
-"""The interval between listings of GameDay resources, as a multiple of how long one listing takes.
+"""The time taken to list the GameDay resources is multiplied by this factor to get the polling interval.
 
-Slow listings are therefore repeated less often. The wait is at least ``LIST_EVERY`` and at most ``LIST_AT_LEAST_EVERY``
-seconds.
+A slow API server is therefore polled less often. The interval always stays between ``LIST_EVERY`` and
+``LIST_AT_LEAST_EVERY`` seconds.
 """
 
 ROUND = 0.5
 """The time budget, in seconds, for processing queued objects in one reconciliation round.
 
-The remaining objects wait for the next round, so that they do not delay running game days.
+The remaining objects wait for the next round, so that they do not delay game days that are in progress.
 """
 
 UNREAD = 30.0
@@ -131,8 +131,8 @@ class Controller(Struct):
     def _follow(self, day: RunningDay) -> None:
         """Reconcile a running game day, and update its object's status.
 
-        Stop the game day if ``_reason_to_stop`` finds a reason, such as a deleted or changed object. Otherwise, forward
-        the command in the object's annotation.
+        Stop the game day if ``_reason_to_stop`` finds a reason, such as a deleted or changed object. Otherwise, pass on
+        any command that a user has set in the ``simian-army/order`` annotation.
         """
         has_ended = day.ended.done()
         if has_ended:
@@ -202,7 +202,7 @@ class Controller(Struct):
     # Objects without a running game day
 
     def _list(self) -> None:
-        """List the objects and queue them round-robin by namespace.
+        """List the GameDay objects, and queue them so that namespaces take turns.
 
         The namespace that has gone longest without starting a game day comes first.
         """

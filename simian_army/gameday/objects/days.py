@@ -62,12 +62,12 @@ class ObjectDayLeader(Protocol):
         ...
 
     def give_up(self, day: str) -> None:
-        """Revert the faults of a game day whose leader has died, and record its end."""
+        """Clean up after the process that ran a game day has died: revert the faults, and end the game day."""
         ...
 
 
 class RunningDay(Struct):
-    """A game day that is running for a GameDay resource.
+    """The in-memory state of a game day that was launched from a GameDay custom resource.
 
     ``id`` is empty until the game day starts. Timestamps come from the monotonic clock.
     """

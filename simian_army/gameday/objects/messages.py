@@ -105,7 +105,7 @@ def state_message(state: str) -> str:
 
 
 def probes_message(conclusions: Collection[Conclusion], names: Collection[str]) -> str:
-    """List the probes in the GameDay resource's spec that did not pass; empty if all passed."""
+    """Describe the probes that did not pass, if any. Only probes named in the GameDay's spec are included."""
     probes = [probe for conclusion in conclusions for probe in conclusion.probes if probe.probe in names]
     texts = dict.fromkeys(f"Probe {probe.probe}: {probe.result}." for probe in probes if probe.result != "held")
     return " ".join(texts)

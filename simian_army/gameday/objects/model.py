@@ -52,7 +52,7 @@ class OrderStatus(Struct, frozen=True):
 
 
 class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
-    """The observed state, which the agent derives from the ledger. Editing it does not start a game day."""
+    """A GameDay's status, which the agent derives from the ledger. Editing the status does not start a game day."""
 
     observed_generation: Annotated[int, Meta(description="The generation that this status describes.")] = -1
     fleet: Annotated[str, Meta(description="The fleet that manages this object.")] = ""

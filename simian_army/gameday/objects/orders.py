@@ -26,7 +26,7 @@ NOT_NOW = "Ignored: this command is not valid in the current state. See `status.
 
 
 class StartOrder(Value):
-    """The token that a start command must include. It changes with each start, so a command cannot be replayed."""
+    """The one-time token required to start a GameDay resource. It prevents an old command from being replayed."""
 
     token: str
 
@@ -51,8 +51,8 @@ class StartOrder(Value):
     def commands(self, obj: GameDayObject, unfinished: int) -> dict[str, str]:
         """Return the kubectl command lines that a user can run to start the game day, keyed by command name.
 
-        ``start`` begins at the spec's first step. If an earlier game day did not finish, pass the number of its first
-        unfinished step as ``unfinished`` to add a command that begins there. Otherwise pass 0.
+        ``start`` begins at the spec's first step. ``unfinished`` is the first step that an earlier game day did not
+        finish, or 0 if there is none. If it is set, the result also includes a command that begins at that step.
         """
         words = [START, *([f"{FROM}{unfinished}"] if unfinished else [])]
         return {word: _command(obj, f"{word}/{self.token}") for word in words}
@@ -64,7 +64,7 @@ def day_commands(obj: GameDayObject, day: GameDayProgress) -> dict[str, str]:
 
 
 def follow_order(obj: GameDayObject, day: str, log: GameDayLog, locks: DayLocks) -> str:
-    """Send the command in the object's annotation to its running game day, and return the response.
+    """Read a command from a GameDay resource's annotation, send it to the running game day, and return the response.
 
     Raises:
         LedgerError: the ledger cannot be used.
@@ -92,7 +92,7 @@ def is_held_back(obj: GameDayObject) -> bool:
 
 
 def release_command(obj: GameDayObject) -> str:
-    """Return the kubectl command that removes the object's command annotation."""
+    """Return a kubectl command that removes the annotation through which users control this game day."""
     return without_context(kubectl("-n {} annotate gameday {} {}", obj.namespace, obj.name, f"{ORDER}-"))
 
 

@@ -46,8 +46,8 @@ class Start(Value):
 def key_of(obj: GameDayObject, occasion: str) -> str:
     """Return the ledger key for one start of a game day.
 
-    ``occasion`` identifies the trigger, such as a scheduled time or a command's token. It is unique within one
-    generation of the object.
+    ``occasion`` identifies the scheduled time or the command that triggered the start. It only has to be unique within
+    one ``metadata.generation`` of the GameDay resource.
     """
     return f"{PREFIX}{obj.namespace}/{obj.uid}/{obj.generation}/{occasion}"
 

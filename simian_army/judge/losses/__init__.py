@@ -1,1 +1,1 @@
-"""Add up regressions across releases, so that many small regressions fail a comparison just as one large one would."""
+"""Add up regressions across releases, to catch a gradual decline that no single comparison would detect."""

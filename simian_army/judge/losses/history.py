@@ -1,4 +1,4 @@
-"""The stored history of comparisons, and the chain of comparisons that leads from the baseline to a release.
+"""The history of release comparisons, which is used to trace a release back to the baseline release.
 
 ``Entry`` and ``Change`` are persisted in files and in the ledger, so their fields must stay compatible.
 """
@@ -16,7 +16,8 @@ from simian_army.judge.model import Verdict
 MOST_ENTRIES = 100
 """The maximum number of stored comparisons.
 
-More would add little: combining 100 comparisons already makes the confidence interval 10 times as wide.
+A longer history would be too imprecise to be useful: the confidence interval for 100 combined comparisons is already 10
+times as wide as for one.
 """
 
 MOST_CHANGES = 100_000
@@ -96,7 +97,7 @@ class HistoryStore(Protocol):
 
 
 class Chain(Value):
-    """The comparisons that lead from ``baseline`` to a release, in order.
+    """A series of comparisons between consecutive releases, starting from the ``baseline`` release.
 
     ``is_good`` is True if the baseline was marked as good. ``gap`` explains why the chain is incomplete, if it is.
     """

@@ -22,7 +22,7 @@ LARGEST = 100_000_000
 
 
 class Content(Value, forbid_unknown_fields=True):
-    """A history file's content. ``simian_history`` holds the format version and identifies the file as a history."""
+    """The contents of a release history file. ``simian_history`` identifies the file format and gives its version."""
 
     simian_history: Literal[1]
     good: tuple[str, ...]

@@ -35,7 +35,7 @@ class LedgerHistory(Value):
     name: str
 
     def read(self) -> History:
-        """Return the stored history. As in a history file, the oldest comparisons are omitted if there are too many."""
+        """Return the release history. If it exceeds the size limit for history files, omit the oldest comparisons."""
         entries = kept_entries(map(_entry_of, islice(self._events(is_good=False), MOST_EVENTS)))
         good = dict.fromkeys(
             ComparisonData.of(event).good for event in islice(self._events(is_good=True), MOST_ENTRIES)
@@ -59,7 +59,8 @@ class LedgerHistory(Value):
     def _events(self, *, is_good: bool) -> Iterator[AuditEvent]:
         """Yield this comparison's events, newest first.
 
-        If ``is_good`` is True, yield the events that mark a release as good. Otherwise, yield those with results.
+        If ``is_good`` is True, yield the events that mark a release as good. Otherwise, yield the events that record
+        comparison results.
         """
         pattern = ComparisonData.pattern(json.dumps(self.name), is_good=is_good)
         for event in self.ledger.read({"phase": Phase.COMPARED}, json=pattern, newest_first=True):

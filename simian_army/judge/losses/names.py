@@ -30,7 +30,7 @@ _NUMBERED = re.compile(r"release-([0-9]{1,9})")
 
 
 class Naming(Value):
-    """The release names given by the caller: the new release, the old release, and the one marked as good.
+    """User-supplied names for the new release, the previous release, and a release to use as a known-good baseline.
 
     Raises:
         UsageError: one of the names is invalid.
@@ -47,7 +47,7 @@ class Naming(Value):
 
 
 class Names(Value):
-    """The names under which the two releases are stored in the history, with notes on any assumptions made."""
+    """The names of the two releases in the history. ``notes`` explains to the user how they were chosen or reused."""
 
     new: str
     old: str
@@ -91,8 +91,8 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
 def find_good(name: str, groups: tuple[str, str], names: Names, history: History) -> str:
     """Return the stored name of the release that the user wants to mark as good.
 
-    ``name`` may be a full or shortened release name. It may also be one of ``groups``, the values that select the new
-    and the old release's metrics, such as ``("canary", "stable")``.
+    ``name`` may be a full or shortened release name, or one of the two values in ``groups``. Those values, such as
+    ``("canary", "stable")``, select the metrics of the new and the old release.
 
     Raises:
         UsageError: there is no such release.

@@ -102,7 +102,7 @@ class Losses(Value):
 
 
 class Totals(Value):
-    """The result of `add_up`: the history ``entry`` to store, the cumulative ``losses`` and the new ``judgement``."""
+    """The result of `add_up`: a new history entry, the cumulative regressions, and the updated verdict."""
 
     entry: Entry
     losses: Losses
@@ -116,7 +116,7 @@ def add_up(
     history: History,
     rules: Rules | None = None,
 ) -> Totals:
-    """Combine a judgement with the history of earlier releases. ``releases`` names the new and the old release.
+    """Combine a comparison's result with those of earlier releases. ``releases`` is ``(new name, old name)``.
 
     A metric fails if its cumulative regression clearly exceeds its threshold, under the same ``rules`` as in a single
     comparison. The history can only make the verdict worse, never better.
@@ -147,7 +147,7 @@ class _Total(Value):
 
 
 class _Sum(Value):
-    """A metric's cumulative regression and its confidence interval.
+    """How much a metric has worsened over a series of releases, with a confidence interval.
 
     The values are log ratios, or plain differences if the threshold is absolute. Higher is worse.
     """
@@ -187,13 +187,13 @@ def _rank(metric: Metric, loss: Loss) -> tuple[bool, int, float]:
 
 
 def _caution(metrics: int) -> float:
-    """Return the factor by which to widen an interval when this many metrics are compared (Bonferroni correction)."""
+    """Return the factor that widens a confidence interval to correct for testing several metrics (Bonferroni)."""
     normal = NormalDist()
     return normal.inv_cdf(SURE / max(metrics, 1)) / normal.inv_cdf(SURE)
 
 
 def _known(metric: Metric, chain: Chain) -> Sequence[Entry]:
-    """Return the comparisons over which this metric's changes can be added up, oldest first.
+    """Return the comparisons that count towards this metric's cumulative change, oldest first.
 
     The search works backwards from the newest comparison. It stops at the first one that lacks the metric, or that used
     a different kind of threshold (relative or absolute) for it.
@@ -206,7 +206,7 @@ def _known(metric: Metric, chain: Chain) -> Sequence[Entry]:
 
 
 def _sums(metric: Metric, entries: Sequence[Entry]) -> list[_Sum]:
-    """Return the metric's cumulative regression after each comparison."""
+    """Return running totals of how much the metric has worsened, with one total per release comparison."""
     sign = 1 if metric.worse == "higher" else -1
     total = below = above = 0.0
     sums = []
@@ -261,7 +261,7 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
 
 
 def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_Total], rules: Rules) -> Judgement:
-    """Return a copy of the judgement in which metrics with a cumulative regression count as failing."""
+    """Return the judgement ``own``, adjusted for metrics that have regressed gradually over several releases."""
     results = [_counted(result, total) for result, total in zip(own.metrics, totals, strict=True)]
     added = [result for result, before in zip(results, own.metrics, strict=True) if result is not before]
     if not added or own.verdict == "fail":

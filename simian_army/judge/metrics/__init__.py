@@ -1,1 +1,1 @@
-"""Read metric time series for the judge from Prometheus, CloudWatch and files."""
+"""Read the time series for metric comparisons from Prometheus, CloudWatch and files."""

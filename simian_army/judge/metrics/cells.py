@@ -11,7 +11,7 @@ from typing import NamedTuple
 from simian_army.core.text import quoted, typed
 
 MAX_SECONDS = 1e11
-"""The largest timestamp in seconds (the year 5138). Larger values are read as milli-, micro- or nanoseconds."""
+"""Timestamps below this value (the year 5138) are read as seconds, and others as milli-, micro- or nanoseconds."""
 
 EMPTY = ("", "-", "null", "none", "n/a", "#n/a", "na", "nan")
 """Spellings of a missing value, in lower case."""

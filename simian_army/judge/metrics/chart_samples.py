@@ -1,7 +1,6 @@
 """Record measurements from before, during and after a fault, so that reports can plot them.
 
-The measurements are stored in the ledger, so their size is bounded: a few hundred bytes per sample, however many
-metrics there are.
+To keep the ledger small, each sample takes at most a few hundred bytes, regardless of the number of metrics.
 """
 
 from __future__ import annotations
@@ -31,8 +30,8 @@ class History(Struct):
     """Collects the values of all metrics during a run, so that the report can plot them.
 
     Each list has one row per sample, and each row has one value per metric. Samples are ``every`` seconds apart,
-    beginning at ``start``. ``evidence`` holds the statistical evidence of harm, and its rows are empty before and after
-    the fault.
+    beginning at ``start``. ``evidence`` measures how strongly the data indicates a regression, and has values only
+    during the fault.
     """
 
     every: float

@@ -73,8 +73,8 @@ class CloudWatchMetrics(Value):
     def _client(self, scope: str) -> RegionClient:
         """Return the client for the AWS region to read metrics from.
 
-        Prefer the region of the fault's target (``scope``). If the ``regions`` setting does not include that region, or
-        the target is not on AWS, the setting must match exactly one region, which is used instead.
+        Use the target's region (``scope``) if the target is on AWS and the ``regions`` setting includes that region.
+        Otherwise, fall back to ``regions``, which must then match exactly one region.
         """
         wanted = Scopes((self.regions,))
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]
@@ -119,7 +119,10 @@ def _read(client: RegionClient, metrics: Sequence[Metric], buckets: Buckets) -> 
 
 
 def _results(client: RegionClient, queries: Sequence[object], buckets: Buckets) -> Iterator[dict[str, Any]]:
-    """Yield the results from all pages. Avoids ``RegionClient.each``, which requests only 100 values per page."""
+    """Yield the results from every page of a ``GetMetricData`` response.
+
+    ``RegionClient.each`` is not used for pagination, because it requests only 100 values per page.
+    """
     start, end = (datetime.fromtimestamp(time, UTC) for time in (buckets.start, buckets.end))
     page, tokens = dict[str, str](), set[str]()
     while True:

@@ -24,7 +24,7 @@ ENOUGH = 10
 """A steadily rising series of integers is treated as a counter once it has increased this many times."""
 
 FEWEST = 3
-"""A series that has increased this many times may be a counter, so its type is looked up on the server."""
+"""The number of times a series must increase before we query the server to find out if the metric is a counter."""
 
 
 def raw_counter(query: str) -> str:

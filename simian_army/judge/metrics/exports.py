@@ -1,4 +1,4 @@
-"""Recognise metrics files from tools such as Datadog that the judge cannot read, and suggest how to convert them."""
+"""Recognise unsupported metrics file formats, such as Datadog exports, and suggest how to convert them."""
 
 from __future__ import annotations
 

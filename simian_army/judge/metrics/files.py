@@ -24,8 +24,8 @@ SHIFTED = "the files cover different periods, so differences in conditions such 
 class FileSeries(Value):
     """The metrics from two files, resampled into the same time buckets.
 
-    If the files cover different periods, ``buckets`` has the times from the ``affected`` file. ``notes`` explain how
-    the files were interpreted.
+    If the files cover different periods, the timestamps in ``buckets`` are those of the ``affected`` file. ``notes``
+    explain how the files were interpreted.
     """
 
     affected: Mapping[str, list[float | None]]
@@ -75,7 +75,7 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
 
 
 def _match_names(new: Table, old: Table) -> list[dict[str, Sequence[Sample]]]:
-    """Return the metrics of each table. Names that differ only in case are matched, using the new table's spelling."""
+    """Return both tables' metrics. If a name differs between them only in case, use the spelling from ``new``."""
     spelling = {name.casefold(): name for name in new.metrics if name not in old.metrics}
     renamed = {
         name if name in new.metrics else spelling.pop(name.casefold(), name): samples

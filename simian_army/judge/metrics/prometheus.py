@@ -130,7 +130,7 @@ def read_prometheus(server: ProbeServer, query: str, buckets: Buckets) -> ByLabe
 def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, str]]]:
     """Return the samples of each series in a saved response to a range query.
 
-    If there is only one series, its name omits the labels, which usually differ between releases.
+    If there is only one series, it is keyed by metric name alone, because labels usually differ between releases.
 
     Raises:
         UsageError: the query failed, was not a range query, or has an empty or partial result.

@@ -14,13 +14,13 @@ from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series
 
 RETRIES = 2
-"""Once a failing query is this many samples behind, those samples are recorded as missing instead of being retried."""
+"""A failed query is retried until this many samples are pending. They are then recorded as missing."""
 
 Sample: TypeAlias = tuple[float, Series, Series]
 """One sample of all metrics, as ``(Unix start time, affected, unaffected)``.
 
-``affected`` has one value per metric for the pods or instances that the fault affects, and ``unaffected`` has the same
-for the others.
+``affected`` and ``unaffected`` each hold one value per metric. They describe the pods or instances with and without the
+fault, respectively.
 """
 
 
@@ -29,7 +29,7 @@ class MetricSource(Protocol):
 
     - ``delay``: how many seconds it takes for a value to become available.
     - ``missing``: for each query, the value to fill gaps with (such as 0 for an error count), or None to leave the
-      gaps. If the sequence is empty, no gaps are filled.
+      gaps. If ``missing`` is empty, no gaps are filled.
     """
 
     @property
@@ -73,7 +73,7 @@ class SampleReader(Struct):
     def read_last(self, names: Sequence[str], groups: Sequence[Members], now: float, count: int) -> list[Sample]:
         """Read and return the most recent ``count`` samples.
 
-        This also determines which time series are compared: later reads use only the series that are found now.
+        This call also selects the time series to compare. Any series that first appears in a later read is ignored.
 
         Raises:
             SimianError: the samples cannot be read, or their series cannot be compared.
@@ -87,7 +87,7 @@ class SampleReader(Struct):
         return list(self._samples(found, buckets))
 
     def read_new(self, groups: Sequence[Members], end: float) -> list[Sample]:
-        """Return the unread samples whose interval has finished by ``end``. Values are None if the query fails."""
+        """Return the new samples for all complete intervals up to ``end``. Values are None if queries keep failing."""
         count = int((end - self.next) // self.every)
         if count < 1:
             return []

@@ -39,7 +39,7 @@ class Measured(Value):
 
     - ``notes``: caveats for the reader, such as why data is missing.
     - ``queries``: maps each metric to its query's name. A query may return several series, each of which is a metric.
-    - ``find_counter``: returns the raw counter that a query reads, if the server knows of one.
+    - ``find_counter``: returns the name of a counter that a query uses without ``rate()``; empty if none is found.
     - ``in_promql``: True if the queries are PromQL and can be edited.
     - ``buckets``: the sample times.
     """

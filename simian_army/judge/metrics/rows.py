@@ -85,7 +85,7 @@ def _read_text(file: Path) -> str:
 
 
 def _find_header(text: str) -> tuple[int, str]:
-    """Return the number of lines above the header, and the separator."""
+    """Find the header row of a CSV file, and return ``(zero-based line number, column separator)``."""
     declared = _SEPARATOR_LINE.match(text)
     separators = declared[1] if declared else SEPARATORS
     candidates = [

@@ -1,4 +1,4 @@
-"""Interpret the rows of a file: which column is the time, which are metrics, and which are only text."""
+"""Parse a table of metrics from a file, classifying each column as timestamps, metric values or plain text."""
 
 from __future__ import annotations
 
@@ -149,8 +149,9 @@ def _samples(name: str, column: Sequence[tuple[str, float, str]], marks: set[str
 def _decimal_mark(cell: str, proven: set[str], separator: str) -> str:
     """Return the decimal separator to assume for an ambiguous cell such as ``1,234``, or an empty string if unknown.
 
-    If the unambiguous cells agree on a separator (``proven``), use that. Otherwise use the conventional one, provided
-    that the cell contains it: a comma in a semicolon-separated file, and a point in any other.
+    ``proven`` holds the decimal separators found in unambiguous cells. If there is exactly one, use it. Otherwise,
+    assume a comma for semicolon-delimited files and a point for other files, provided that the cell contains that
+    character.
     """
     if len(proven) == 1:
         return next(iter(proven))

@@ -17,7 +17,7 @@ from simian_army.core.values import Value
 from simian_army.results.record import FaultRecord, RunRecord, detail_of, read_record
 
 MOST_TARGETS = 10
-"""A run with more targets than this writes one start and one end Event per workload, instead of Events per target."""
+"""If a run has more targets than this, its start and end Events are written per workload instead of per target."""
 
 MEMBERS = frozenset({"pod", "node"})
 """The target kinds that are not workloads. A single run may have thousands of such targets."""

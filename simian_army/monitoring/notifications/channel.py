@@ -28,8 +28,8 @@ IDLE_WAIT = 60.0  # seconds after which an idle thread checks its queue again
 class Subscription(Value):
     """One entry of ``notices`` in the configuration: a notifier and the events that it subscribes to.
 
-    ``phases`` are the event types to send, such as INJECTED. If ``owners`` has patterns, an event is sent only if one
-    of its target's owners matches one of them.
+    ``phases`` are the event types to send, such as INJECTED. ``owners`` is an optional list of patterns that limits
+    notifications to targets with a matching owner.
     """
 
     channel: Channel

@@ -1,6 +1,6 @@
 """Log in to AWS accounts.
 
-Before credentials are used for anything else, they are verified to belong to an account that the configuration allows.
+Credentials are used only after a check confirms that the configuration allows their account.
 """
 
 from __future__ import annotations
@@ -69,8 +69,8 @@ class Login:
     """An authenticated session for one AWS account.
 
     If ``expected`` is set, the credentials must belong to that account. If not, they may belong to any configured
-    account, or to any account at all if none are configured. For an assumed role, ``root`` is the login that assumes
-    it. ``load_session`` reloads the credentials.
+    account, or to any account at all if none are configured. If the session uses an assumed role, ``root`` is the login
+    from which the role is assumed. ``load_session`` reloads the credentials.
 
     Clients are created on first use, one for reads and one for writes in each service and region. Clients are
     thread-safe; the session is not, so it is used under the lock.

@@ -1,4 +1,4 @@
-"""Have AWS restart a stopped instance, using a one-time EventBridge Scheduler schedule."""
+"""Use Amazon EventBridge Scheduler to start a stopped instance again at a set time."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from simian_army.platforms.aws.client import RegionClient
 from simian_army.platforms.aws.groups import Arn
 
 DELAY = timedelta(minutes=2)
-"""The delay between a fault's deadline and the scheduled restart. It lets the agent or its watchdog revert first."""
+"""How long after a fault's deadline AWS restarts a stopped instance.
+
+The delay gives the agent or its watchdog time to restart the instance first.
+"""
 
 MAX_NAME = 64
 """The maximum length of a schedule name. Valid characters are [0-9a-zA-Z-_.]."""
@@ -24,7 +27,7 @@ _DIGEST = 12
 
 
 def name_of(mark: Mark, target: str) -> str:
-    """Return the name of the schedule for a fault: ``simian-<fleet>-<run>-<digest>``.
+    """Return the name of the schedule that restarts a stopped instance: ``simian-<fleet>-<run>-<digest>``.
 
     Long names are truncated. The digest covers the fleet, run and target, so truncated names stay unique.
     """
@@ -34,7 +37,7 @@ def name_of(mark: Mark, target: str) -> str:
 
 
 class StartSchedule(Value):
-    """An EventBridge Scheduler schedule that restarts an instance that a fault has stopped.
+    """An EventBridge Scheduler schedule for restarting an instance after a fault has stopped it.
 
     ``target`` is the instance's ARN, and ``role`` is the IAM role that the scheduler assumes to start it.
     """
@@ -45,7 +48,7 @@ class StartSchedule(Value):
     role: str
 
     def put(self, mark: Mark) -> None:
-        """Create a schedule that starts the instance ``DELAY`` after the fault's deadline, and then deletes itself.
+        """Create a self-deleting schedule that starts the instance at the fault's deadline plus ``DELAY``.
 
         Raises:
             Refused, Gone, Forbidden, PlatformError, Unknown: the request failed.

@@ -70,7 +70,7 @@ FAULT_READS = {
     **RESOURCES["cache"].trial_reads,  # `fis` reads caches without selecting them
     **{action: params for each in RESOURCES.values() for action, params in each.fault_reads.items()},
 }
-"""The IAM read actions that are needed to run faults, as opposed to finding targets.
+"""The read-only IAM actions that faults need in addition to those used to find targets.
 
 Each maps to the parameters of a cheap request that tests the permission.
 """
@@ -158,7 +158,7 @@ def reads_for(selectors: Sequence[Selector]) -> Mapping[str, Mapping[str, Any]]:
 
 
 def _filled(region_client: RegionClient, params: Any) -> Any:
-    """Fill in the parameters' placeholders with the client's account and region, and an unused name."""
+    """Fill in the placeholders in ``params``: the client's partition, account and region, and a dummy resource name."""
     if isinstance(params, Mapping):
         return {key: _filled(region_client, value) for key, value in params.items()}
     if isinstance(params, list):

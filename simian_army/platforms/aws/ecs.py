@@ -77,8 +77,8 @@ class Cluster(Value):
 def clusters(region_client: RegionClient, patterns: Sequence[str] = ()) -> list[Cluster]:
     """Return the region's ECS clusters.
 
-    ``patterns`` are name patterns of the form ``CLUSTER/SERVICE``. If they all name their cluster without wildcards, as
-    ``prod/*`` does, only those clusters are returned.
+    ``patterns`` have the form ``CLUSTER/SERVICE``, such as ``prod/*``. If no pattern has a wildcard in its ``CLUSTER``
+    part, only the named clusters are returned.
     """
     names = [last_part(arn) for arn in region_client.each("ecs", "ListClusters", "clusterArns")]
     named = {pattern.partition("/")[0] for pattern in patterns if not pattern.startswith("!")}

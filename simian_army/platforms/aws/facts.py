@@ -43,7 +43,7 @@ def instance(raw: Any) -> dict[str, Any]:
 
 
 def group(raw: Any) -> dict[str, Any]:
-    """Return the Auto Scaling group with its tags as a mapping.
+    """Parse AWS's description of an Auto Scaling group, converting its tags to a mapping.
 
     Raises:
         ValueError: a required field is missing.

@@ -1,4 +1,4 @@
-"""Find the instances, Auto Scaling groups and other resources that match a selector and turn them into targets."""
+"""Find the AWS targets that match a selector: instances, Auto Scaling groups and other resources."""
 
 from __future__ import annotations
 

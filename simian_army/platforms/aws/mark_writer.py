@@ -28,7 +28,7 @@ _TYPE = "auto-scaling-group"
 
 
 class WrittenMarks(Value):
-    """Tracks the signatures of the fault marks that this process has written and not yet removed. Thread-safe.
+    """Tracks, by signature, the marks (fault tags) that this process has written and not yet removed. Thread-safe.
 
     Tags are eventually consistent, so a mark that is not visible yet may appear later, and must still be removed.
     """
@@ -39,7 +39,7 @@ class WrittenMarks(Value):
         return mark.mac in self._macs
 
     def add(self, mark: Mark) -> None:
-        """Start tracking a fault's mark. Call this just before writing the mark to a resource's tags."""
+        """Start tracking ``mark``, the record of an active fault. Call this before writing it to a resource's tags."""
         self._macs.add(mark.mac)
 
     def discard(self, mark: Mark) -> None:
@@ -49,8 +49,8 @@ class WrittenMarks(Value):
     def tags_to_remove(self, present: Mapping[str, str], mark: Mark) -> dict[str, str]:
         """Return the tags to delete in order to remove this fault's record from a resource.
 
-        ``present`` holds the tags that AWS currently reports. New tags take a while to appear there, so the result also
-        includes any that this process has written for the fault but that are not visible yet.
+        ``present`` holds the tags that AWS currently reports. It may lag behind recent writes, so the result also
+        includes the tags that this process wrote for the fault.
         """
         visible = aws_marks.tags_to_remove(present, mark)
         if mark not in self or (not visible and aws_marks.mark_tags(present, mark.fleet)):

@@ -53,7 +53,7 @@ def check_room(tags: Mapping[str, str], new: Mapping[str, str]) -> None:
 def mark_tags(tags: Mapping[str, str], fleet: str) -> dict[str, str]:
     """Return the tags in which this fleet has recorded an active fault.
 
-    The record (its mark) is split across numbered tags, which are returned in numerical order.
+    This record, called a mark, is split across numbered tags, which are returned in numerical order.
     """
     found = [(int(match[2]), key) for key, match in _matches(tags).items() if match[1] == fleet]
     return {key: tags[key] for _, key in sorted(found)}

@@ -242,7 +242,7 @@ class Aws(Value):
         return aws_marks.describe(obj["Tags"])
 
     def has_mark(self, obj: Json, mark: Mark) -> bool:
-        """Return whether a resource has any of the tags that store this fault mark.
+        """Return whether a resource has any of the tags that store ``mark``, the record of an active fault.
 
         Tags that this process has written also count, even if AWS does not show them yet.
         """
@@ -290,7 +290,7 @@ class Aws(Value):
         return StartSchedule(region_client, arn, target.id, self.settings.scheduler_role)
 
     def _shifted(self, failed: list[PlatformError]) -> list[tuple[Target, Mark | None]]:
-        """Find the active zonal shifts that name this fleet, and return ``(target, mark)`` for each one.
+        """Return ``(target, mark)`` for each active zonal shift that is marked as one of this fleet's faults.
 
         The mark is the fault's record in the shift's comment. Errors are appended to ``failed`` instead of being
         raised. The search is skipped if no configured fault uses zonal shifts.

@@ -199,7 +199,7 @@ def operation_of(action: str) -> tuple[str, str]:
 
 
 def sdk_service(service: str) -> str:
-    """Return the SDK's name for a service prefix from an IAM action or an ARN."""
+    """Convert a service prefix, as used in IAM actions and ARNs, to the SDK's name for that service."""
     return next((name for name, in_iam in _IAM_SERVICES.items() if in_iam == service), service)
 
 

@@ -58,7 +58,7 @@ def loader(settings: AwsSettings) -> Load:
 def session(settings: AwsSettings, load: Load) -> Any:
     """Return a session that uses the credentials from ``load``.
 
-    Timestamps are left unparsed, so that one invalid value does not make a whole page unreadable.
+    Timestamps are left unparsed, so that one invalid value does not make a whole API response unreadable.
     """
     core = _core(settings)
     core.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)

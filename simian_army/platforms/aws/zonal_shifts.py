@@ -58,7 +58,7 @@ class Shift(Value):
     def mark(self) -> Mark | None:
         """The fault mark stored in the shift's comment, or None if there is none.
 
-        The comment holds only the start of the mark's signature, which is not verified here.
+        The signature in the comment is truncated, and is not verified here.
         """
         try:
             prefix, fleet, run, deadline, mac = self.comment.split(" ")

@@ -67,7 +67,7 @@ def text_under(metadata: AnnotatedObject, key: str) -> str | None:
 
 
 def last_writer(meta: AnnotatedObject, key: str) -> ManagedFields:
-    """Return the last writer of an annotation or label. This is only a hint: clients choose their own manager name."""
+    """Return the field manager that last set an annotation or label. It is only a hint: clients can use any name."""
     return next((entry for entry in meta.managed_fields or () if _has_written(entry, key)), ManagedFields())
 
 

@@ -55,8 +55,7 @@ class CallerSearch(Struct):
     def find(self, targets: Sequence[Target]) -> Callers:
         """Find the workloads that call these targets, which may be Services or pods.
 
-        A workload counts as a caller if it refers to a target Service by name, or to a Service that selects a target
-        pod.
+        A workload counts as a caller if it refers by name to a Service that either is a target or selects a target pod.
         """
         gaps: list[str] = []
         services = set(self._services(targets, gaps))

@@ -34,7 +34,7 @@ Giving up early is safe even while reverting a fault, because a failed revert is
 """
 
 _CHUNK = 1 << 16
-"""The read size for response bodies, in bytes. Python allocates this much for every read, so larger is slower."""
+"""The buffer size for reading responses, in bytes. Every read allocates a new buffer, so a larger one is slower."""
 _HEADERS_VALID = 1.0
 """How long to cache authentication headers, in seconds. Building them may read a file or run an exec plugin."""
 

@@ -13,6 +13,7 @@ from simian_army.core.label_selectors import LabelMatcher, compile_selector
 from simian_army.core.log import warn
 from simian_army.core.model import NOTHING, Fix, Floor, Json
 from simian_army.core.printed_commands import kubectl
+from simian_army.core.text import counted
 from simian_army.core.values import Value
 from simian_army.core.workload_facts import SCALED_OBJECT, Autoscaler
 from simian_army.platforms.kubernetes.facts import at
@@ -227,7 +228,7 @@ def _budget(name: str, budget: Json, workload: LimitedWorkload, ready: int | Non
     if not all(isinstance(count, int) for count in counts):
         return Floor(name, None, f"{name}: the status does not report how many disruptions are allowed")
     allowed, healthy, needed = counts
-    detail = f"{name}: {allowed} disruptions allowed, {healthy} healthy, {needed} needed"
+    detail = f"{name}: {counted(allowed, 'disruption')} allowed, {healthy} healthy, {needed} needed"
     if not workload.ready and _allows_unready_eviction(budget, healthy, needed):
         return Floor(name, max(allowed, 1), f"{detail}, but this pod can be evicted because it is not ready")
     generation, observed = at(budget, "metadata.generation") or 0, at(budget, "status.observedGeneration") or 0

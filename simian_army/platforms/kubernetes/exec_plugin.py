@@ -22,7 +22,7 @@ from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.kubeconfig import ClusterEntry, Context, ExecPlugin
 
 _EARLY = timedelta(minutes=5)
-"""How long before expiry a token is renewed. A shorter-lived token is renewed halfway through its lifetime."""
+"""Renew a token this long before it expires, or halfway through its lifetime if that is later."""
 
 _RETRY = timedelta(seconds=10)
 _EXTENSION = "client.authentication.k8s.io/exec"
@@ -30,7 +30,7 @@ _SHOWN = 200
 
 
 class Credentials(Value, rename="camel"):
-    """The credentials that a plugin returns: a token, or a PEM certificate and key."""
+    """The credentials returned by a kubeconfig exec plugin: a token, or a PEM certificate and key."""
 
     token: str | None = None
     client_certificate_data: str | None = None

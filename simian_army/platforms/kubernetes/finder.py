@@ -34,10 +34,10 @@ ON_NODE = "spec.nodeName"
 RUNNING = ("status.phase", "Running")
 
 MANY = 100
-"""The number of requests at which listing pods node by node is no longer worthwhile.
+"""The threshold for switching from per-node pod queries to filtering pods locally.
 
-To find the pods on certain nodes, we normally list pod metadata separately for each node. At or above this threshold,
-we list full Pod objects instead, and filter them by node locally.
+To find the pods on certain nodes, we normally list pod metadata separately for each node. If that would take this many
+requests or more, we list full Pod objects instead and filter them by node.
 """
 
 Stands = tuple[tuple[str, tuple[str, ...]], ...]

@@ -12,7 +12,7 @@ PLATFORM = "kubernetes"
 
 
 class Kind(Value):
-    """A kind of object as the API server serves it; ``group`` is empty for the core group.
+    """A Kubernetes API resource type. ``group`` is empty for the core group.
 
     ``optional`` kinds are custom resources of other products, which are not installed in every cluster.
     """
@@ -174,8 +174,7 @@ Simian Army writes its own reports using the first of these kinds that is instal
 MAKERS = frozenset({"deployment", "replicaset", "statefulset", "daemonset", "job", "cronjob"})
 """The workload kinds, which create pods.
 
-Reading only their metadata is not enough, because a label in the pod template can opt the workload in to or out of
-faults.
+Reading only their metadata is not enough, because an opt-in or opt-out label may be in the pod template.
 """
 
 PDB, HPA = "pdb", "hpa"
@@ -188,7 +187,7 @@ WEBHOOKS = {
     API_SERVICE: "API service",
     CRD: "conversion of",
 }
-"""The kinds of object that make the API server call a Service, mapped to their descriptions for messages.
+"""The description used in messages for each kind of object that configures the API server to call a Service.
 
 The description is followed by the object's name, as in "validating webhook NAME".
 """

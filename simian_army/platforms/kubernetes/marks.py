@@ -76,12 +76,12 @@ def is_created_by_us(key: bytes, fleet: str, meta: Meta) -> bool:
 
 
 def object_place(kind: str, scope: str, name: str) -> str:
-    """Return ``kind/namespace/name``, the identifier that a fault saves in order to clean up an object it created."""
+    """Return ``kind/namespace/name`` for an object created by a fault, so that it can be found during cleanup."""
     return f"{kind}/{scope}/{name}"
 
 
 def place_of(obj: Json) -> str:
-    """Return an object's ``kind/namespace/name``, which identifies it in the data that is saved to revert a fault."""
+    """Return ``kind/namespace/name``, the form in which a fault's undo data refers to an object."""
     metadata = obj["metadata"]
     return object_place(
         str(obj.get("kind", "")).lower(), str(metadata.get("namespace", "")), str(metadata.get("name", ""))

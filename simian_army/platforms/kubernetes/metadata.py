@@ -1,4 +1,4 @@
-"""Parse the metadata of objects. One object that cannot be parsed does not affect the rest of a list."""
+"""Parse the metadata of Kubernetes objects. If one object in a list is malformed, the others are still parsed."""
 
 from __future__ import annotations
 
@@ -114,10 +114,9 @@ class SharedLabels:
 
 
 _REFUSALS = (("opt_out", annotation_key(OPT_OUT)), ("spare_on", annotation_key(SPARE_ON)))
-"""The annotations that exclude an object from faults.
+"""The annotations that exclude an object from faults, as ``(attribute of ReadAnnotations, label key)`` pairs.
 
-Each pair holds the ``ReadAnnotations`` attribute that stores the annotation, and a label key. The parser always copies
-the value into the object's parsed labels under that key, so that the annotation can be checked like a label.
+The parser always copies each annotation into the parsed labels under that key, so that it can be checked like a label.
 """
 
 
@@ -143,9 +142,9 @@ class MetadataParser:
         self.one: msgspec.json.Decoder[Entry] = msgspec.json.Decoder(entry)
 
     def with_annotations(self, entry: Entry) -> Entry:
-        """Copy certain annotations into the entry's labels, so that they can be checked like labels; return the entry.
+        """Copy the opt-out annotations and any configured annotations into the entry's labels, and return the entry.
 
-        These are the annotations that the parser was configured with, and those that opt an object out of faults.
+        This lets callers check those annotations in the same way as labels.
         """
         if entry.metadata.labels:
             entry.metadata.labels = limited_texts(entry.metadata.labels)
@@ -186,7 +185,7 @@ def parse_page(
     forms: MetadataParser = PLAIN,
     whole: msgspec.json.Decoder[Any] = WHOLE,
 ) -> Page:
-    """Parse one page of the list that ``call`` requested. ``whole`` decodes complete objects.
+    """Parse one page of a Kubernetes list response. ``whole`` is the JSON decoder to use for full objects.
 
     Raises:
         PlatformError: the response is not the requested list.

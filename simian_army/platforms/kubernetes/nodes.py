@@ -53,7 +53,7 @@ LABELS = {"zone": "topology.kubernetes.io/zone", "region": "topology.kubernetes.
 class NodeZones(Struct):
     """The zones and regions of the nodes of one cluster, cached for a minute. Thread-safe.
 
-    Nodes are listed only if ``wanted`` is true, which means that a guard needs zones.
+    ``wanted`` is true if any guard uses this information. Otherwise, the nodes are never listed.
     """
 
     lists: ObjectLists

@@ -60,7 +60,7 @@ class Owners(Struct):
     _families: dict[tuple[str, str], Family] = field(default_factory=dict)
 
     def learn(self, metas: Iterable[Meta]) -> None:
-        """Fetch and cache the namespace and the chain of owners of each object, for ``family`` to use later.
+        """Fetch and cache each object's namespace and chain of owners, for later calls to ``family()``.
 
         An owner or namespace that cannot be read is cached as unreadable.
         """
@@ -182,7 +182,7 @@ def with_template(family: Family, name: str, labels: Mapping[str, str]) -> Famil
 
 
 def _own_labels(owner: Owner) -> Mapping[str, str] | None:
-    """Return an owner's labels, leaving out any annotations that a ReplicaSet inherited from its Deployment.
+    """Return an owner's labels, without the entries that a ReplicaSet inherited from its Deployment's annotations.
 
     The metadata parser stores some annotations among the labels. A ReplicaSet's inherited annotations may be stale,
     because they remain even after they are removed from the Deployment.

@@ -8,9 +8,9 @@ cannot run this code, so the chart has a copy in ``files/rights.json``. Tests co
 a real API server's audit log to check that no permission is missing or unused. The exception is ``create`` on
 ``pods/exec``: the server checks this permission before running a command, but it never appears in the audit log.
 
-The agent can always list nodes and pods, because they may carry marks of faults from an earlier configuration that
-must be reverted. No permission is needed to read the fleet's signing key: the chart passes it in an environment
-variable, since a mounted Secret file would be group-readable.
+The agent can always list nodes and pods, so that it can find and revert faults that were injected under an earlier
+configuration. No permission is needed to read the fleet's signing key: the chart passes it in an environment variable,
+since a mounted Secret file would be group-readable.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from simian_army.platforms.kubernetes.kinds import (
 from simian_army.platforms.kubernetes.settings import ClusterSettings, OwnNames
 
 EXEC = ("pods", "exec")
-"""The resource and subresource that run a command in a container."""
+"""The RBAC resource and subresource needed to run a command in a container."""
 
 PROXY_PODS: Permission = ("create", "apps", "deployments", "")
 """The permission that a fault needs to run proxy pods."""
@@ -60,8 +60,8 @@ class PermissionNeeds(Value):
     - ``webhooks``: whether guards read which Services the API server itself calls.
     - ``pressure``: whether guards read node conditions.
     - ``rollouts``: whether the immune system watches rollouts; ``rollback``: whether it may roll them back.
-    - ``references``: whether a rollback first checks that its ConfigMaps exist. The rollback continues if this
-      permission is missing.
+    - ``references``: whether a rollback first checks that the old revision's ConfigMaps still exist. The rollback
+      continues if this permission is missing.
     - ``revisions``: whether earlier revisions of workloads are read.
     - ``reports``: whether findings are written as PolicyReport objects.
     - ``policies``: whether guards read the policy reports of other tools.
@@ -144,9 +144,9 @@ READ_FOR: Mapping[str, frozenset[str]] = {
     "scaled": frozenset({AUTOSCALERS}),
     "served": frozenset({SERVICES}),
 }
-"""Maps a ``when`` condition in the RBAC table (``TABLE``) to the ``Target.facts`` keys that trigger it.
+"""Maps ``when`` conditions in the RBAC table (``TABLE``) to ``Target.facts`` keys.
 
-Some permissions are needed only to look up these facts. For example, rows with ``when="budgets"`` apply only if a
+A condition is met if a selector requests any of its keys. For example, rows with ``when="budgets"`` apply only if a
 selector requests data about PodDisruptionBudgets.
 """
 
@@ -160,7 +160,7 @@ _WORKLOADS = frozenset({"pods", "deployments", "statefulsets", "daemonsets", "re
 
 
 def is_powerful(kind: object) -> bool:
-    """Return whether a fault's permissions, if granted in all namespaces, are equivalent to cluster-admin.
+    """Return whether the permissions that a fault needs would amount to cluster-admin if granted in all namespaces.
 
     This is the case if the fault can run code in pods or read Secrets, which gives access to every service account. It
     is also the case if the fault can write ConfigMaps, because EKS lists its administrators in a ConfigMap in
@@ -190,7 +190,10 @@ _ROOT = "kube-system"  # its uid identifies the cluster
 
 
 class Grant(NamedTuple):
-    """Permission for one verb on one resource. An empty ``scope`` is cluster-wide; an empty ``name`` is any object."""
+    """Permission for one verb on one resource.
+
+    If ``scope`` is empty, the permission is cluster-wide. If ``name`` is empty, it applies to all objects.
+    """
 
     scope: str
     group: str

@@ -218,8 +218,8 @@ class Kubernetes(Value):
     def marked(self, scopes: Collection[str] = ()) -> Iterator[tuple[Target, Mark | None]]:
         """Yield ``(target, mark)`` for each object that is labelled as having an active fault.
 
-        The mark is the fault's signed record, from the object's annotations. Nodes, pods and the kinds in
-        ``settings.marked`` are searched.
+        The mark is the fault's signed record, from the object's annotations. The search covers nodes, pods and any
+        other resource kinds listed in ``settings.marked``.
 
         If a list request fails, the objects from the other lists are yielded first, and then the error is raised.
         """
@@ -435,7 +435,7 @@ class Kubernetes(Value):
     def policy_results(self, policies: tuple[str, ...], results: frozenset[str]) -> PolicyResults:
         """Return a reader that finds violations of ``policies`` in the cluster's policy reports.
 
-        ``results`` lists the report results that count as violations, such as ``fail``.
+        ``results`` lists the values of the ``result`` field that count as violations, such as ``fail``.
         """
         return PolicyResults(self.finder, policies, results)
 

@@ -38,7 +38,7 @@ WATCH_SECONDS = 20
 """The duration of one pod watch request, in seconds. The watch is renewed only if it still has listeners."""
 
 RETRY_EVERY = 2.0
-"""Seconds between list requests while the pods cannot be watched."""
+"""The polling interval in seconds for listing pods when a watch is unavailable."""
 
 FEEDS_PER_NAMESPACE, MAX_FEEDS = 8, 64
 """The maximum number of per-workload pod watches in one namespace, and in total.
@@ -122,7 +122,7 @@ class Feed(Struct):
     """Watches a set of pods in a background thread, caches their state, and reports changes to listeners.
 
     ``listeners`` are registered per workload. If ``since`` is set, the first watch starts from that resourceVersion, so
-    that it also catches pods that terminated before they were first listed.
+    that it also catches pods that terminated before the initial list request.
     """
 
     finder: Finder

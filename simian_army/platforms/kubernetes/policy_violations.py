@@ -67,8 +67,8 @@ class PolicyResults(Struct):
     def violations(self, namespace: str) -> Sequence[PolicyViolation]:
         """Return the policy violations in a namespace.
 
-        Unless the configuration lists its namespaces by name, reports are read cluster-wide, so the result covers other
-        namespaces too.
+        The result may cover other namespaces too: reports are read cluster-wide unless the configuration lists exact
+        namespace names.
 
         Raises:
             Forbidden, PlatformError: a report cannot be read, or the cluster serves no policy report API.

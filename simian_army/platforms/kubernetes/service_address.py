@@ -42,7 +42,10 @@ class ServiceAddress(Value):
 
 
 def workload_of(target: Target) -> tuple[str, str] | None:
-    """Return the kind and name of the outermost built-in workload among the target and its owners, or None."""
+    """Return the kind and name of the target's top-level workload, or None if there is none.
+
+    The workload may be the target itself. Custom resources are ignored.
+    """
     chain = [(target.kind, target.name), *((level.kind.lower(), level.name) for level in target.levels)]
     return next((link for link in reversed(chain) if link[0] in WORKLOAD_KINDS), None)
 
@@ -86,7 +89,7 @@ def ranked_services(services: Iterable[Json], labels: Mapping[str, str], workloa
 
 
 def annotated_path(workload: Json, service: Json) -> str:
-    """Return the URL path to probe from the ``simian-army/request`` annotation, or an empty string if it is not set.
+    """Return the probe's URL path, as set in the ``simian-army/request`` annotation, or an empty string.
 
     The workload is checked first, then its pod template, then the Service. The path is not validated.
     """

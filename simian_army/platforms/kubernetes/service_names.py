@@ -76,7 +76,7 @@ def _hosts(text: str) -> Iterator[str]:
 
 
 def _meanings(host: str, namespace: str) -> Iterator[ServiceName]:
-    """Yield the Services to which cluster DNS may resolve a host name, for a pod in this namespace."""
+    """Yield the Services that ``host`` may resolve to when a pod in ``namespace`` looks it up."""
     labels = host.split(".")
     # db-0.db is one pod behind the headless Service db
     for name, *rest in (labels, labels[1:]) if labels[1:] and _STATEFUL_POD.fullmatch(labels[0]) else (labels,):

@@ -24,7 +24,7 @@ WORKLOAD_REVISIONS = (
 
 
 class SubjectFacts(TypedDict):
-    """The version of a target that a fault tested: its container images and its revision. Unknown values are None."""
+    """A target's container images and revision at the time of a fault. Unknown values are None."""
 
     images: Mapping[str, str] | None
     revision: str | None

@@ -29,9 +29,9 @@ FEW = 3
 """The maximum number of workloads to read individually. Beyond that, list requests are used."""
 
 SPREAD = 16
-"""The maximum number of namespaces to list individually.
+"""The maximum number of namespaces to query with separate requests.
 
-Beyond that, a single cluster-wide list is faster, and is used if it is permitted.
+With more namespaces, one cluster-wide request is faster, so it is used if permitted.
 """
 
 

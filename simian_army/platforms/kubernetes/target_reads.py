@@ -34,7 +34,7 @@ _LIST = msgspec.json.Decoder(_List)
 
 
 class CheckedPods(Struct):
-    """Remembers the resourceVersion at which pods were last listed during a target's safety checks.
+    """Stores the resourceVersion of the last pod list that was fetched for a target's safety checks.
 
     The fault is injected after those checks, so a watch that starts from this version sees all of the fault's effects.
     """
@@ -48,7 +48,7 @@ class CheckedPods(Struct):
             self._latest = now, version
 
     def version(self, now: float) -> int | None:
-        """Return the stored resourceVersion; None if no recent check has listed pods."""
+        """Return the resourceVersion of the latest pod list, or None if there is no recent list."""
         latest = self._latest
         return latest[1] if latest and now - latest[0] < MAX_VERSION_AGE else None
 
@@ -89,7 +89,7 @@ class TargetReads(KubernetesClient):
 
 
 def _calls_for(target: Target) -> Iterator[Call]:
-    """Yield the requests for the objects that a target's safety checks always need.
+    """Yield a GET request for each object that the safety checks always read for a target.
 
     These are the target, its owners, its namespace, and the kube-system namespace, whose UID identifies the cluster.
     """

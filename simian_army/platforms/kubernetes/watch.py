@@ -37,14 +37,14 @@ a shorter timeout, that event would not arrive.
 LEAST_LEAD = timedelta(seconds=WATCH_SECONDS + 0.5)
 """The time needed to refresh the cached object lists with watch requests.
 
-The agent searches for a scheduled run's targets in advance. If the run starts in less than this time, the search skips
-the cache and uses ordinary list requests.
+The agent searches for a scheduled run's targets in advance. If there is not enough time left before the run, the search
+skips the cache and uses ordinary list requests.
 """
 
 MANY = 16
-"""The maximum number of lists to watch for one target search.
+"""The maximum number of Kubernetes watches that one search for targets may open.
 
-Each watch needs its own connection, so a search that needs more lists than this uses no watches at all.
+Each watch needs its own connection, so a search that would exceed this limit uses plain list requests instead.
 """
 
 WATCHED = frozenset({POD, NAMESPACE, *(KINDS[name] for name in MAKERS)})
@@ -102,7 +102,7 @@ def current_version(lists: ObjectLists, call: Call) -> int:
 
 
 def stream_changes(lists: ObjectLists, call: Call, version: int, seconds: int) -> Generator[WatchEvent, None, None]:
-    """Stream the changes to a list after a given version, for the given number of seconds.
+    """Watch the objects selected by ``call`` for up to ``seconds``. Yield each change newer than ``version``.
 
     Raises:
         Forbidden, PlatformError: the watch failed, so some changes may have been missed.
@@ -231,7 +231,7 @@ class CopiedLists(ObjectLists):
 
     @classmethod
     def of(cls, copies: Copies) -> CopiedLists:
-        """Create a ``CopiedLists`` for one target search, using ``copies`` as its cache."""
+        """Create an object lister for one search for targets, backed by the cache ``copies``."""
         lists = copies.lists
         return cls(lists.client, lists.page_size, lists.forms, copies=copies)
 

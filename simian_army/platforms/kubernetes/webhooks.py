@@ -74,7 +74,7 @@ _pages = msgspec.json.Decoder(_Page)  # created here: msgspec crashes if two thr
 
 
 class WebhookServices(Struct):
-    """Reads which Services the API server itself calls. Thread-safe.
+    """Finds the Services that the API server calls, such as admission webhooks. Thread-safe.
 
     Requests are not retried: a guard cannot wait for retries, and the next check tries again.
 

@@ -205,8 +205,7 @@ class RelatedObjects(Value):
     def limits(self, workload: Workload) -> Limits | None:
         """Return the limits on how many pods the workload may lose, or None if they cannot be determined.
 
-        They consist of the configured number of pods that must stay ready, and any PodDisruptionBudgets and autoscaler
-        minimums.
+        The limits come from PodDisruptionBudgets, autoscaler minimums and the configured minimum of ready pods.
         """
         budgets, pods = self.budgets_over(workload), self._pods_of(workload)
         autoscalers = self.autoscalers if HPA in self.floors else {}
@@ -268,7 +267,7 @@ def _serves(service: Json) -> bool:
 
 
 def is_for_clients(port: Json) -> bool:
-    """Return whether a Service's port serves clients rather than metrics."""
+    """Return True unless the Service port is a metrics port, judging by its name."""
     return "metrics" not in str(port.get("name"))
 
 

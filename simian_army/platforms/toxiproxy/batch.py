@@ -51,7 +51,7 @@ def remove_toxics(server: ProxyServer, toxics: Sequence[Toxic]) -> list[Removal]
 
 
 class ToxicRemoval(Struct):
-    """Sends toxic removal requests concurrently, and records which ones failed."""
+    """Removes toxics from a toxiproxy server in parallel, and records which requests failed."""
 
     server: ProxyServer
     clock: Clock
@@ -117,7 +117,7 @@ def _names(proxies: Proxies, toxic: Toxic) -> list[str]:
 
 
 def _absent(server: ProxyServer, proxies: Proxies, toxic: Toxic) -> Removal:
-    """Return the ``Removal`` for a toxic that was not found in ``proxies``.
+    """Return the result of removing a toxic that does not appear in ``proxies``.
 
     The result holds the proxy's current state, or an error message if the proxy could not be read.
     """

@@ -1,8 +1,7 @@
 """Record a fault's fleet, run and deadline in the names of its toxics, signed with the fleet's key.
 
-A fault's toxics share one name, followed by ``.1``, ``.2`` and so on. If its only toxic is a latency toxic, there is no
-suffix. The signature does not cover the suffix, because changing the suffix does not change which fault the name refers
-to.
+A fault's toxics share one name, followed by ``.1``, ``.2`` and so on. This suffix is omitted if the fault consists of a
+single latency toxic. The suffix is not signed, because it plays no part in identifying the fault.
 """
 
 from __future__ import annotations

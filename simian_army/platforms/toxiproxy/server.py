@@ -84,10 +84,10 @@ class ProxyServer:
         return version
 
     def proxies(self) -> list[dict[str, Any]]:
-        """Return all proxies that can be read.
+        """Return the server's proxies, skipping any that are unreadable.
 
         Raises:
-            PlatformError: the list cannot be read.
+            PlatformError: the proxies cannot be listed.
         """
         return [proxy for proxy in self.listed().values() if not isinstance(proxy, str)]
 
@@ -218,7 +218,7 @@ class ProxyServer:
 
     @contextmanager
     def _explain_errors(self, act: str) -> Iterator[None]:
-        """Translate the toxiproxy library's exceptions for unexpected responses into ``Unknown``."""
+        """Raise ``Unknown`` if the toxiproxy library fails to parse a response."""
         try:
             yield
         except (LookupError, TypeError, ValueError, AttributeError) as error:
@@ -228,15 +228,15 @@ class ProxyServer:
 
 
 def names_on(proxy: Json, toxic_name: str) -> list[str]:
-    """Return the proxy's toxic names that equal ``toxic_name``, ignoring any numeric suffix."""
+    """Return the names of the proxy's toxics that match ``toxic_name`` once any numeric suffix is removed."""
     return [toxic["name"] for toxic in proxy["toxics"] if without_number(toxic["name"]) == toxic_name]
 
 
 def is_addressable(name: str) -> bool:
     """Return whether a proxy with this name can be addressed in an API URL.
 
-    Percent-encoding cannot protect a slash, or the names ``.`` and ``..``, because the server decodes and normalises
-    the path before routing the request.
+    The name must not contain a slash, or be ``.`` or ``..``. Percent-encoding does not help, because the server decodes
+    and normalises the path before routing the request.
     """
     return 0 < len(name) <= MAX_LENGTH and "/" not in name and name not in (".", "..") and name.isprintable()
 

@@ -79,7 +79,7 @@ class FileRecordStore(Struct):
             return _read_text(self.path / f"{role}.beat") or ""
 
     def lock(self) -> bool:
-        """Lock this directory for this watchdog. Return False if another process holds the lock."""
+        """Take an exclusive lock on the records directory. Return False if another process holds the lock."""
         with self._translate_errors():
             self._make_folder()
             file = (self.path / "undertaker.lock").open("a+")

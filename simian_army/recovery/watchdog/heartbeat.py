@@ -15,13 +15,13 @@ from simian_army.core.clock import Clock
 from simian_army.recovery.watchdog.store import RecordStore, Role
 
 INTERVAL = 1.0
-"""The minimum number of seconds between heartbeats. Slow stores use a longer interval."""
+"""The minimum number of seconds between heartbeats. The interval is longer if the record store is polled slowly."""
 
 CLOCK_TOLERANCE = timedelta(seconds=5)
 """The tolerated clock skew between two machines, the same as in the ``skew`` guard."""
 
 STOPPED = "gone"
-"""The final heartbeat of a process that shut down cleanly. The value is persisted, so it must not change."""
+"""The heartbeat value that a process writes on a clean shutdown. It is persisted, so do not change it."""
 
 
 class HeartbeatWriter(Struct):
@@ -56,8 +56,7 @@ class HeartbeatWriter(Struct):
 class HeartbeatReader(Struct):
     """Tracks the time since a monitored process (the agent or the watchdog) last wrote a heartbeat.
 
-    The reader times each change of the heartbeat with its own monotonic clock, because the monitored process's clock
-    may be wrong.
+    Elapsed time is measured with the local monotonic clock, because the other process's clock may be wrong.
     """
 
     clock: Clock

@@ -20,7 +20,7 @@ _TEXT, _ACKNOWLEDGED, _REVERTED, _FAILED = "record", "acknowledged", "ended", "f
 
 
 class SecretRecordStore(Value):
-    """A ``RecordStore`` that uses one Secret per record, plus one for the agent's and the watchdog's heartbeats."""
+    """Stores each watchdog record in its own Secret. The agent and the watchdog write heartbeats to a shared Secret."""
 
     port: SecretsPort
     namespace: str

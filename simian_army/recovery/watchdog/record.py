@@ -122,7 +122,7 @@ class SignedRecords(Value):
         self.records.delete(name)
 
     def latest_heartbeat(self) -> datetime | None:
-        """Return the time of the agent's or watchdog's latest heartbeat, by the writer's clock; None if there is none.
+        """Return the timestamp in the latest heartbeat from the agent or the watchdog; None if there is none.
 
         Raises:
             RecordsError: the heartbeats cannot be read.

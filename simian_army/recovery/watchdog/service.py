@@ -100,7 +100,7 @@ class WatchdogService:
         self._heartbeat = HeartbeatWriter("undertaker", self.records, self.clock)
 
     def run(self) -> None:
-        """Poll until ``stopping`` is set, or until no record is left and no agent is alive."""
+        """Poll until ``stopping`` is set, or until there are no faults left to watch and no agent is alive."""
         with ThreadPoolExecutor(WORKERS, "watchdog") as pool:
             while not (self.stopping.is_set() or self._poll_safely(pool.submit)):
                 self.clock.wait(self.stopping, self.records.poll_interval)
@@ -173,8 +173,8 @@ class WatchdogService:
         The system clock may be wrong, so the result is capped at the fault's duration.
 
         ``acknowledged`` means that an earlier watchdog process already saw this record. The clock may have been set
-        back since then, so the current time is assumed to be no earlier than the last heartbeat before this process
-        started.
+        back since then, so if the last heartbeat from before the restart appears to be in the future, its timestamp is
+        used as the current time.
         """
         hold, now = record.fault.hold, self.clock.now()
         if acknowledged:

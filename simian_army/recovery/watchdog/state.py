@@ -84,7 +84,7 @@ This leaves time for the watchdog, which starts to revert a fault 1.5 seconds af
 
 
 class KnownFault(Value):
-    """An active fault, known from the ledger or a watchdog record.
+    """An active fault, as recorded in the ledger or by the watchdog.
 
     - ``group``: the target's workload; empty if it has none.
     - ``is_held``: true if the fault will be reverted at ``deadline``; false if it is irreversible, like an eviction.

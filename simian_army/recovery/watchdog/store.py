@@ -60,11 +60,11 @@ class RecordStore(Protocol):
         ...
 
     def acknowledge(self, name: str) -> None:
-        """Record that a watchdog has read the record and will revert its fault."""
+        """Confirm that a watchdog has read the named record and will revert the fault that it describes."""
         ...
 
     def mark_reverted(self, name: str, proof: str) -> None:
-        """Record that the watchdog has reverted the fault, along with the evidence."""
+        """Record that the watchdog has reverted the fault. ``proof`` describes the result of the revert."""
         ...
 
     def mark_failed(self, name: str, failure: str) -> None:

@@ -41,7 +41,7 @@ class Samples(ABC):
         """Delete the target, if it exists, and the resources that were created for it."""
 
     def marks(self) -> Sequence[tuple[str, str]]:
-        """Return any fault marks that are stored outside tags, using the same format as ``World.marks``."""
+        """Return ``(object name, run ID)`` for each fault that is marked somewhere other than in a resource's tags."""
         return ()
 
     def change(self, target: Target) -> None:  # noqa: B027 - optional for momentary faults

@@ -30,12 +30,12 @@ class _Tagged(Samples):
 
 
 class Clusters(_Tagged):
-    """Aurora clusters with the writer NAME-1 in zone a and the reader NAME-2 in zone b."""
+    """Sample Aurora clusters. Each has a writer, ``NAME-1``, in zone ``a`` and a reader, ``NAME-2``, in zone ``b``."""
 
     kind: ClassVar[str] = "database"
 
     def make(self, name: str, tags: Mapping[str, str], engine: str = "aurora-postgresql", zones: str = "ab") -> None:
-        """Create an Aurora cluster with one instance per zone. ``zones`` has one letter for each, as in ``"ab"``."""
+        """Create an Aurora cluster with one instance per zone. For example, ``zones="ab"`` means zones a and b."""
         rds, cluster = self.client("rds"), {"DBClusterIdentifier": name, "Engine": engine}
         rds.create_db_cluster(**cluster, **_LOGIN, Tags=_listed(tags))
         for number, zone in enumerate(zones, 1):

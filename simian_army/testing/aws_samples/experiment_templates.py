@@ -32,7 +32,7 @@ def step(action: str, resource_type: str, *arns: str, **parameters: str) -> tupl
 
 
 class ExperimentTemplates(Samples):
-    """FIS templates that pause I/O on a dedicated volume for ten seconds."""
+    """Sample FIS experiment templates. Each pauses I/O on its own EBS volume for ten seconds."""
 
     kind: ClassVar[str] = fis.KIND
 

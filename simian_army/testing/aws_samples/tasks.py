@@ -13,7 +13,7 @@ CLUSTER = "shop"
 
 
 class TaskSamples(Samples):
-    """ECS services with three tasks each, in the cluster ``shop``. The tags are set on the service."""
+    """Sample ECS services in the cluster ``shop``, with three tasks each. Tags are set on services, not tasks."""
 
     kind: ClassVar[str] = "task"
 

@@ -168,7 +168,7 @@ class GroupSamples(ZonalSamples):
 
 
 class ClusterSamples(ZonalSamples):
-    """EKS clusters with one node in each zone, and a tag that opts in all of their pods."""
+    """Sample EKS clusters. Each has one node per zone, and is tagged to allow zonal shifts for all of its pods."""
 
     kind: ClassVar[str] = "eks-cluster"
     service: ClassVar[str] = "eks"

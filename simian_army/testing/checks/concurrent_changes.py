@@ -128,7 +128,7 @@ def _same_field_changed(held: _Held, changed: Json) -> bool:
 
 
 def _forge(mark: Mark) -> Mark:
-    """Return a mark for the same run with altered undo data and an invalid signature."""
+    """Return a forged copy of ``mark``, with altered undo data and an invalid signature."""
     return replace(mark, undo=_change_values(dict(mark.undo)), mac=mark.mac[::-1])
 
 

@@ -1,4 +1,4 @@
-"""Check that a fault can be reverted after a process crash or a lost response at any point."""
+"""Check that a fault can still be reverted, no matter when the process crashes or a response is lost."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ _LOST_ANSWERS = (Failure.ANSWER_LOST, Failure.UNREACHABLE, Failure.UNREACHABLE_F
 
 
 def check_crash_points(harness: FaultHarness) -> None:
-    """If `inject` or `revert` crashes at any platform call, no change is left without the fault's mark, and the next
-    revert undoes all changes.
+    """If `inject` or `revert` crashes at any platform call, every remaining change can be found through the fault's
+    mark, and is undone by the next revert.
     """
     deaths = (Failure.PROCESS_DIES,)  # dying after each call also covers dying before the next
     list(_fail_at_each_call(harness, deaths, _die_while_injecting))

@@ -109,7 +109,7 @@ def _used_permissions(harness: FaultHarness) -> tuple[set[Permission], set[Permi
 
 
 def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark, Json]:
-    """Inject a fault, observe it and find it by its mark.
+    """Inject a fault, check its effect, and search for the mark that it leaves on its target.
 
     Return the fault, its mark and a snapshot taken before the injection.
     """
@@ -126,9 +126,9 @@ def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark
 
 
 def _revert(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
-    """Revert the fault. Return the length of the request log (``world.asked()``) from just before the revert.
+    """Revert the fault, and return the index in the request log (``world.asked()``) where the revert's requests begin.
 
-    The caller uses this number to pick out the revert's own requests. The ``_revert_*`` variants below return it too.
+    The ``_revert_*`` variants below return this index too.
     """
     del before
     revert_begins = len(harness.world.asked())
@@ -152,6 +152,6 @@ def _revert_and_compare(harness: FaultHarness, fault: Fault, mark: Mark, before:
 
 
 def _revert_without_mark(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
-    """Revert after the mark has been removed. This rare case may need extra permissions."""
+    """Remove the fault's mark from the target, then try to revert. Such a revert may need extra permissions."""
     harness.world.strip(fault.target)
     return _revert(harness, fault, mark, before)  # may fail: the change might be another writer's

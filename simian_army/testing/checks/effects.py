@@ -137,9 +137,9 @@ def check_revert_many(harness: FaultHarness) -> None:
 
 
 def _combine(results: Sequence[Evidence]) -> Evidence:
-    """Merge several results into one, which succeeds (``holds``) only if all of them succeeded.
+    """Merge several results into one, which is successful only if they all are.
 
-    The merged result is in progress if all of the unsuccessful results are still in progress.
+    If every unsuccessful result is still in progress, so is the merged result.
     """
     failed = [result for result in results if not result.holds]
     under_way = bool(failed) and all(result.under_way for result in failed)

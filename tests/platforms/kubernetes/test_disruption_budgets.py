@@ -34,7 +34,7 @@ BAD_SELECTOR = {"selector": {"matchExpressions": [{"key": "app", "operator": "Li
 @pytest.mark.parametrize(
     ("found", "room", "detail"),
     [
-        (budget(), 1, "PDB shop/web: 1 disruptions allowed, 3 healthy, 2 needed"),
+        (budget(), 1, "PDB shop/web: 1 disruption allowed, 3 healthy, 2 needed"),
         (budget(disruptionsAllowed=0), 0, "PDB shop/web: 0 disruptions allowed, 3 healthy, 2 needed"),
         (budget(generation=2), 0, "PDB shop/web: the status is out of date (generation 2, observed 1)"),
         (

@@ -25,7 +25,7 @@ UNTOUCHED = "untouched"
 GONE = Evidence(holds=False, detail="the database or cache no longer exists")
 
 _SKEW = timedelta(seconds=10)
-"""How far AWS's clock may be behind ours. The ``skew`` guard has a stricter limit."""
+"""How far AWS's clock may lag behind ours. The ``skew`` guard denies faults before the lag gets this large."""
 
 
 class Event(Value):
@@ -37,14 +37,14 @@ class Event(Value):
 
 
 class FailoverPlan(Value):
-    """The target's state before a failover (stored as the undo data), and a description of each risk found."""
+    """The risks of a planned failover, and the target's original state, which is saved as the fault's undo data."""
 
     before: Json
     risks: Mapping[str, str]
 
 
 class Failover(ABC):
-    """Fails over one target according to the fault's parameters. All methods propagate request errors."""
+    """Performs the failover of one database or cache. Errors from AWS requests are passed on to the caller."""
 
     def __init__(self, port: AwsPort, target: Target, params: Json) -> None:
         self.port, self.target, self.params = port, target, params
@@ -117,9 +117,9 @@ def last(events: Sequence[Event], *phrases: str) -> Event | None:
 
 
 def beginning(events: Sequence[Event], now: datetime) -> str:
-    """Return the cut-off time (ISO 8601) that separates the AWS events of a failover starting now from older events.
+    """Return the time (ISO 8601) after which AWS events are attributed to the failover that is about to start.
 
-    The cut-off is slightly before ``now``, to allow for clock skew. If any of the existing ``events`` is more recent
+    This time is slightly before ``now``, to allow for clock skew. If any of the existing ``events`` is more recent
     than that, the time of the latest one is used instead.
     """
     return max([now - _SKEW, *(event.at for event in events)]).isoformat()

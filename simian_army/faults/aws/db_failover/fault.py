@@ -83,7 +83,7 @@ class DbFailover(MomentaryFault):
         return {**plan.before, "accepted": list(plan.risks.values())}
 
     def warnings(self, fault: Fault) -> Sequence[str]:
-        """Return warnings for the risks that the user has accepted and, for a cache, the risk of losing writes."""
+        """Return a warning for each risk that the user has accepted. For a cache, also warn that writes may be lost."""
         return [*(fault.undo or {}).get("accepted", ()), *([_LOSES_WRITES] if fault.target.kind == CACHE else [])]
 
     def inject(self, fault: Fault, mark: Mark) -> None:

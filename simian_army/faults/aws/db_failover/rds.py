@@ -60,7 +60,7 @@ class _RdsFailover(Failover):
         return self.events("rds", start, SourceType=source_type, SourceIdentifier=self.target.name)
 
     def _unchanged(self, events: Sequence[Event], writer: str, state: str, *, is_at_rest: bool) -> Evidence:
-        """Build the result for a failover that AWS has abandoned or not finished yet, so the writer is unchanged.
+        """Report that the database still has the same writer, because AWS abandoned the failover or has not finished.
 
         ``writer`` and ``state`` describe the current writer and the database's status in the result's message.
         ``is_at_rest`` is True if the database is available.
@@ -93,7 +93,7 @@ class _RdsFailover(Failover):
             raise self.refusal(f"the database is a read replica of {source}; fail over the source instead")
 
     def _expect_no_blue_green(self, obj: Json) -> None:
-        """Refuse a database that is in an unfinished blue/green deployment, or was replaced by a finished one.
+        """Raise Refused if a blue/green deployment is in progress for this database, or has already replaced it.
 
         After a switchover, the old database keeps its tags, so it still appears to have opted in.
         """

@@ -50,7 +50,7 @@ def plan_failovers(port: AwsPort, others: Sequence[Target], now: datetime) -> di
 def unconfirmed_failovers(
     port: AwsPort, template: Target, before: Mapping[str, Json], chosen: Iterable[str]
 ) -> Iterator[Evidence]:
-    """Verify that the databases that FIS selected have failed over. Yield an ``Evidence`` for each one that has not.
+    """Check each database selected by FIS, and yield an ``Evidence`` if it has not failed over.
 
     A database that cannot be read is reported too. ``chosen`` holds the selected ARNs, and ``before`` holds the
     databases' state before the experiment.

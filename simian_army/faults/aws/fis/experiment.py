@@ -85,8 +85,8 @@ class Experiment(Value):
         """Return how the experiment ended, as ``(ending, note)``. Both are empty while it is still running.
 
         ``ending`` is a value for ``Evidence.ending``, such as ``ABORTED``, and ``note`` is text to append to the
-        message. Being stopped at the fault's ``deadline`` counts as a normal end, provided that every action had
-        started.
+        message. An experiment that was stopped at the fault's ``deadline`` is not considered aborted, as long as all of
+        its actions had started.
         """
         status, ended = self.status, moment(self.described.get("endTime"))
         if status in (*STARTING, "running"):

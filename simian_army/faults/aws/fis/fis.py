@@ -220,14 +220,14 @@ class Fis(Value):
         return Evidence(holds=True, detail=detail, ending=ending if is_over else "")
 
     def _is_effect_pending(self, fault: Fault, start: _Start, experiment: Experiment) -> bool:
-        """Return whether it is too early to check recovery, because a completed experiment's effects may be delayed."""
+        """Return True if the recovery check must wait, because a completed experiment may still have effects."""
         if _reboots_instances(experiment) or self._is_loss_unnoticed(fault, experiment, start.chosen or {}):
             return True
         # If RDS has abandoned a failover, there is nothing to wait for, and the revert reports it.
         return any(each.under_way for each in self._unconfirmed_failovers(fault, start, experiment))
 
     def _unconfirmed_failovers(self, fault: Fault, start: _Start, experiment: Experiment) -> list[Evidence]:
-        """Check the databases that FIS selected, and return an ``Evidence`` for each failover that is unconfirmed."""
+        """Check the databases that FIS selected, and return a result for each failover that cannot be confirmed."""
         before = (fault.undo or {}).get("databases")
         if not before:
             return []
@@ -241,8 +241,8 @@ class Fis(Value):
     def _wrong_choice(self, fault: Fault, start: _Start, experiment: Experiment) -> str:
         """Verify that the experiment uses the template and resources that passed the safety checks.
 
-        Return a description of any mismatch, or an empty string if there is none. Once verified, the resources that FIS
-        selected are stored in ``start``.
+        Return a description of any mismatch, or an empty string if there is none. After a successful check, store the
+        resources that FIS selected in ``start``.
         """
         if start.chosen is not None:
             return ""
@@ -368,7 +368,7 @@ def _undo(fault: Fault, key: str) -> str:
 
 
 def _mark_among(tags: Mapping[str, str], fault: Fault) -> Mark | None:
-    """Decode this fault's mark, which holds its run ID, from the experiment template's tags. Return None if absent."""
+    """Return the mark that this fault stored in the experiment template's tags, or None. The mark holds the run ID."""
     found = (marks.read_mark(tags, fleet) for fleet in sorted(marks.fleets(tags)))
     return next((mark for mark in found if mark and (mark.kind, mark.undo) == (fault.kind, fault.undo)), None)
 
@@ -389,7 +389,7 @@ def _checked_template(fault: Fault) -> Template:
     This copy is used because it is the version that the guards checked.
 
     Raises:
-        Refused: the template is invalid or unsafe, regardless of the resources that it matches.
+        Refused: the template itself is invalid or unsafe. The resources that it matches are not checked here.
     """
     template = _read(fault.target.facts.get(fis.DEFINITION) or {})
     _refuse(*refusals.of_template(template, fault.target.scope))

@@ -72,7 +72,7 @@ def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
 
 
 def of_length(template: Template, hold: timedelta) -> Iterator[str]:
-    """Yield a reason to refuse an experiment that takes longer than ``hold``, the duration of the fault.
+    """Yield an error message if the experiment would take longer than ``hold``, the duration of the fault.
 
     If the agent crashed, such an experiment would keep running past the fault's deadline.
     """

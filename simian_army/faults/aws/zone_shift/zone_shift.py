@@ -49,7 +49,7 @@ class ZoneShift(Value):
     - Denied, or ended early, if anyone else shifts a resource in the same account and region.
     - Zonal shift must be enabled, the resource must have capacity in other zones, and all its instances or targets must
       be healthy. The health of EKS nodes is not checked.
-    - On an EKS cluster, the pods' opt-in is not checked. See [who must opt in](../guides/aws.md#eks-clusters).
+    - On an EKS cluster, the pods do not have to opt in. See [who must opt in](../guides/aws.md#eks-clusters).
     """
 
     port: AwsPort
@@ -177,7 +177,7 @@ class ZoneShift(Value):
         return Evidence(holds=True, detail=f"ARC shifted traffic away from {zone} (zonal shift {name})")
 
     def ends_because(self, fault: Fault) -> str:
-        """Return a reason to end the fault early if another zonal shift conflicts with it, or else an empty string.
+        """If another zonal shift conflicts with the fault, return why the fault must end; otherwise an empty string.
 
         For example, AWS may start an autoshift away from an impaired zone. The fault's shift would override the
         autoshift, and keep sending traffic to that zone.
@@ -204,7 +204,7 @@ class ZoneShift(Value):
     def _shifts_of(self, target: Target) -> list[Shift]:
         """Return the target's active zonal shifts, falling back to ``GetManagedResource`` if listing them fails.
 
-        A failed listing may be the very reason that the fault is being reverted, so the revert must not depend on it.
+        A failing list request may be what triggered the revert, so the revert must work without that request.
         """
         try:
             return [shift for shift in active_shifts(self.port.region(target)) if shift.resource == target.id]
@@ -231,7 +231,7 @@ class ZoneShift(Value):
         return f"cancelled the zonal shift {name}, which had moved traffic away from {answer.get('awayFrom')}"
 
     def _managed(self, target: Target) -> Json | None:
-        """Return ARC's description of the target, or None if zonal shift is not enabled."""
+        """Look up the target in Application Recovery Controller (ARC). Return None if zonal shift is not enabled."""
         try:
             return self.port.region(target).read(ARC, "GetManagedResource", resourceIdentifier=target.id)
         except Gone:
@@ -267,7 +267,7 @@ def _zone(fault: Fault) -> str:
 
 
 def _expect_consent_for_pods(target: Target, cluster: Json, accepted: Sequence[str]) -> None:
-    """Refuse to shift an EKS cluster without explicit consent, since the shift affects pods that have not opted in.
+    """Refuse a zonal shift of an EKS cluster without explicit consent: it affects even pods that have not opted in.
 
     The cluster must have the ``CLUSTER_OPT_IN`` tag, and must be listed in the ``all_pods_of`` parameter
     (``accepted``).

@@ -34,7 +34,7 @@ def read_zones(region: AwsRegion, ids: Collection[str]) -> list[Zone]:
 
 
 def shift_of_others(region: AwsRegion, shifts: Sequence[Shift]) -> str:
-    """Describe an active shift in this region that Simian Army did not start, or return an empty string.
+    """Describe an active zonal shift in this region that Simian Army did not start, or return an empty string.
 
     Shifts of other resources count too: they may indicate that a zone is impaired, and our shift could send more
     traffic to that zone.
@@ -112,7 +112,7 @@ class ZoneChoice(Value):
 
 
 def last_left(region: AwsRegion, target: Target) -> dict[str, float]:
-    """Return when the target was last shifted away from each zone, as Unix timestamps keyed by zone ID.
+    """Map each zone ID to the Unix time at which the target's traffic was last shifted away from that zone.
 
     Only cancelled shifts count, because this fault ends its shifts by cancelling them.
     """

@@ -22,7 +22,7 @@ from simian_army.core.protocols import BlastRadius
 
 
 def allow(verbs: str, resource: str) -> tuple[Permission, ...]:
-    """Return RBAC permissions, written as for ``kubectl create role``: ``allow("get,patch", "deployments.apps")``.
+    """Build RBAC permissions from ``kubectl create role`` syntax, as in ``allow("get,patch", "deployments.apps")``.
 
     Write a subresource after its resource, as in ``pods/eviction``.
     """

@@ -52,7 +52,7 @@ class CreatedObject(Value):
         self.port.try_create(self.kind, {**manifest, "metadata": self.metadata()})
 
     def metadata(self, mark: Mark | None = None) -> dict[str, Any]:
-        """Return the object's metadata, with ``mark`` if given.
+        """Return the object's metadata. If the fault's ``mark`` is given, it is stored in the annotations.
 
         The fault's target is set as the owner, so that Kubernetes deletes the object together with the target.
         """
@@ -97,7 +97,7 @@ class CreatedObject(Value):
         return Evidence(holds=False, detail=f"the {self.kind} still exists after {TRIES} delete requests; try again")
 
     def _is_ours(self, obj: Json) -> bool:
-        """Return whether ``obj`` is an object that the fault created and that has lost its mark (label and annotation).
+        """Return True if the fault created ``obj``, but the object has since lost its mark (label and annotation).
 
         Such an object is recognised by its owner reference, which points to the fault's target.
         """

@@ -178,7 +178,10 @@ def change_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldCh
 
 
 def observe_field(port: KubernetesPort, fault: Fault, change: FieldChange) -> tuple[Evidence, dict[str, Any]]:
-    """Return whether the change and mark are in place, along with the current target (empty if it was deleted)."""
+    """Check that the target still has the injected value, and the label or annotation that records the fault.
+
+    Return the result and the target's current object, which is empty if the target was deleted.
+    """
     obj = port.get(fault.target)
     if obj is None:
         return Evidence(holds=False, detail=f"the {fault.target.kind} is gone"), {}
@@ -188,7 +191,10 @@ def observe_field(port: KubernetesPort, fault: Fault, change: FieldChange) -> tu
 
 
 def restore_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldChange) -> Evidence:
-    """Restore the field and its managers, unless another writer has changed the field, and verify the result."""
+    """Restore the field's value and its ownership in ``managedFields``, and verify the result.
+
+    The field is left alone if another user or controller has changed it.
+    """
     restored = restore(port, fault, mark, change.undo_patch)
     if not restored.holds:
         return restored

@@ -38,7 +38,9 @@ def owners_of(obj: Json, path: Path) -> tuple[Owner, ...]:
 
 
 def restore_owners(port: KubernetesPort, target: Target, path: Path, owners: Sequence[Owner]) -> str:
-    """Transfer our ownership of a field to ``owners``. Return the reason for a failure, or an empty string.
+    """Make ``owners`` the managers of a field again, in place of Simian Army.
+
+    Return an error message, or an empty string on success.
 
     Raises:
         PlatformError: the result is unknown.
@@ -101,7 +103,7 @@ def _restored_entries(obj: Json, path: Path, owners: Sequence[Owner]) -> list[di
 
 
 def _entries_as_before(obj: Json, path: Path, earlier: Json) -> list[dict[str, Any]] | None:
-    """Build a ``managedFields`` list that returns the fields we own under ``path`` to their previous managers.
+    """Build a ``managedFields`` list in which our fields under ``path`` are reassigned to their previous managers.
 
     The previous managers are read from ``earlier``, an older copy of the object. Return None if we own none of these
     fields, or if they had no previous manager.

@@ -83,7 +83,8 @@ def deployer_of(obj: Json) -> str:
 def healing_warnings(fault: Fault, path: Path, owners: Iterable[Owner]) -> Iterator[str]:
     """Yield a warning for each GitOps tool or owning controller that would undo the fault early.
 
-    ``owners`` are the field's managers before the fault. A tool restores only the fields that it has written.
+    ``owners`` lists the field's managers (from ``managedFields``) before the fault. A GitOps tool restores only the
+    fields that it manages.
     """
     name, field = find_deployer(manager for manager, *_ in owners), ".".join(path)
     if name:

@@ -25,7 +25,7 @@ CHANGE = Param(
 class KeyChange(FieldChange):
     """A change to one key of a ConfigMap or Secret.
 
-    The key's value may be a whole file. ``encoded`` is True if the value is base64-encoded.
+    The key's value may be the contents of a whole file. ``encoded`` is True if the value is base64-encoded.
     """
 
     encoded: bool = False
@@ -97,7 +97,7 @@ def change_param(fault: Fault) -> str:
 def changed_value(fault: Fault, before: str, *, encoded: bool = False) -> str | None:
     """Compute the key's new value from the ``change`` and ``value`` parameters; None removes the key.
 
-    ``encoded`` values are base64, as in Secrets and ``binaryData``. They do not support ``change: dns``.
+    Set ``encoded`` for base64 values, as in Secrets and ``binaryData``. Such values do not support ``change: dns``.
 
     Raises:
         Refused: the parameters conflict, or the value would not change.

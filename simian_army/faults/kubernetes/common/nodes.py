@@ -118,7 +118,7 @@ Without them, a node that has had no pods for ten minutes is considered unneeded
 
 
 _ADDED = "simian-army/keeps-node"
-"""A node annotation that lists the autoscaler annotations (``_KEEP_NODE``) that the fault added.
+"""A node annotation listing the autoscaler annotations (``_KEEP_NODE``) added by the fault.
 
 The revert uses this list to remove them even if the fault's signed annotation (its mark) has been deleted. Watchdogs
 from earlier releases also depend on it.
@@ -164,8 +164,8 @@ def keep_node(node: Json, undo: Json) -> list[Json]:
 def release_node(node: Json, undo: Json) -> UndoPatch:
     """Return the patch that lets autoscalers remove the node again, by deleting the annotations that the fault added.
 
-    If it is unclear who added an annotation, it is left in place, and the patch's ``summary`` has a note for the caller
-    to append to its own message. Otherwise, ``summary`` is empty.
+    Annotations of unknown origin are left in place. The patch's ``summary`` lists them in a note that can be appended
+    to a message, and is empty if there are none.
     """
     present = _annotations(node)
     enabled = [name for name in _KEEP_NODE if present.get(name) == "true"]

@@ -22,10 +22,10 @@ _START, _END = "\ud800", "\ud801"
 
 
 def revert_lines(before: str, after: str, current: str) -> str | None:
-    """Undo the change from ``before`` to ``after`` in ``current``, and keep all other edits.
+    """Undo one change in the text ``current``, keeping all other edits.
 
-    The result equals ``current`` if no part of the change remains. It is None if a remaining part of the change cannot
-    be separated from the other edits.
+    The change to undo is the diff between ``before`` and ``after``. The result equals ``current`` if no part of the
+    change remains. It is None if a remaining part of the change cannot be separated from the other edits.
     """
     original, injected, text = _lines(before), _lines(after), _join(_lines(current))
     edits: list[tuple[int, int, str]] = []

@@ -35,7 +35,7 @@ from simian_army.faults.kubernetes.latency.proxy_pods import (
 from simian_army.faults.kubernetes.latency.proxy_report import describe_effect, describe_end
 
 HELPER_KIND = "service"
-"""The Kubernetes kind of the fault's helper object: an extra Service that acts as the owner of the proxy pods."""
+"""The Kubernetes kind of the helper Service, which the fault creates as the owner of its proxy pods."""
 
 
 class ProxyFault(KubernetesFault):

@@ -76,7 +76,7 @@ class DependencyLatency(ProxyFault):
 
     @staticmethod
     def check_params(fault: Fault) -> None:
-        """Validate the ports, the domain and the combination of toxics."""
+        """Validate the ports, the domain and the combination of toxics (network effects such as latency)."""
         check_toxics(toxic_params(fault))
         _ports_param(fault)
         expect_host_name(fault, "cluster_domain")
@@ -173,7 +173,7 @@ def _domain(fault: Fault) -> str:
 
 
 def _ports(fault: Fault, service: Json) -> list[int]:
-    """Return the ports on which clients connect to the host.
+    """Return the ports on which clients connect to the Service's external host.
 
     Raises:
         Refused: the ports are unknown, or a proxy pod cannot listen on one of them.

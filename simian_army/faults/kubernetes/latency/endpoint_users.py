@@ -7,7 +7,7 @@ During the fault, these clients would connect to the proxy pods instead.
 - Ingress controllers and gateways may pin each client to one pod. If they do, the fault is refused; see
   ``sticky_sessions.py``.
 
-If some of the objects that reveal these clients cannot be listed, the user normally just gets a warning. However, if
+If the objects needed for these checks cannot all be listed, the user normally just gets a warning. However, if
 the Service appears to be behind an AWS load balancer, the fault is refused, because it could cut off that traffic.
 """
 
@@ -63,14 +63,17 @@ BALANCED: Mapping[str, object] = {
     "service.cloud.tencent.com/direct-access": "true",
     "ingress.cloud.tencent.com/direct-access": "true",
 }
-"""Ingress and Service annotations that make a cloud load balancer target pods directly: AWS, Alibaba, Tencent."""
+"""The Ingress and Service annotations that make AWS, Alibaba or Tencent load balancers route directly to pods."""
 
 _CLASSES = ("azure/application-gateway", "azure-application-gateway", "azure-alb-external")
 _CONTROLLERS = ("alb.networking.azure.io/alb-controller", "application-networking.k8s.aws/gateway-api-controller")
 """Ingress classes and Gateway controllers whose load balancers always target pods directly (Azure, AWS VPC Lattice)."""
 
 _AWS = ("service.k8s.aws/", "eks.amazonaws.com/", "gateway.k8s.aws/", "alb.ingress.kubernetes.io/")
-"""Prefixes of the classes, controllers and annotations that indicate an AWS load balancer of any target type."""
+"""Name prefixes that reveal an AWS load balancer, whether it targets pods or nodes.
+
+They are matched against ``loadBalancerClass``, and against the controllers and annotations of routes.
+"""
 
 _GROUPS = {"cloud.google.com/neg": "exposed_ports", "cloud.google.com/neg-status": "network_endpoint_groups"}
 """Maps each Google Cloud network endpoint group (NEG) annotation to the JSON field that lists the ports."""
@@ -135,7 +138,7 @@ def unreadable(found: Found, resources: Iterable[str], namespace: str, question:
 
 
 def network_endpoint_groups(annotations: Mapping[str, str]) -> Iterator[str]:
-    """Yield the name of each Service annotation that indicates a Google Cloud load balancer targeting pods directly."""
+    """Yield the names of any Service annotations that show that Google Cloud routes traffic directly to the pods."""
     for name, field in _GROUPS.items():
         try:
             ports = set(json.loads(annotations.get(name) or "{}").get(field) or ())

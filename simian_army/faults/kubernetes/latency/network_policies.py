@@ -118,7 +118,7 @@ def _why(policies: Sequence[Json], direction: str, traffic: Traffic) -> str:
 
 
 def _has_addresses(policy: Json, direction: str, traffic: Traffic) -> bool:
-    """Return whether a policy allows this traffic from (``ingress``) or to (``egress``) any IP block."""
+    """Return whether a policy has an ``ipBlock`` rule for this traffic's port in the given direction."""
     return any(
         _has_port(items_at(rule, ("ports",)), traffic)
         and any("ipBlock" in entry for entry in items_at(rule, (_PEERS[direction],)))

@@ -50,7 +50,7 @@ _PORTS: Mapping[int, str] = {
 }
 
 _BLOCK_CLIENTS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}
-"""Ports that are not probed unless the ``probe`` parameter is set, mapped to the type of server on each.
+"""The types of server, keyed by port, that are probed only if the ``probe`` parameter is set.
 
 These servers block an IP address that repeatedly connects without logging in. That could lock out other pods that share
 the probe's source address.
@@ -102,7 +102,7 @@ def probe_path(fault: Fault) -> str:
 def find_request(service: Json, pods: Sequence[Json], path: str = "") -> ServiceRequest | None:
     """Return the HTTP request to use for measuring the Service's response time, or None if none can be determined.
 
-    The request is copied from the pods' readiness probe, and ``path``, if given, replaces its path. If there is no
+    The request is copied from the pods' readiness probe. Pass ``path`` to override the probe's URL path. If there is no
     readiness probe, ``path`` is requested on the Service's first port.
     """
     address, ports = value_at(service, ("spec", "clusterIP")), items_at(service, ("spec", "ports"))

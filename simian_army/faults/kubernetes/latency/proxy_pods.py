@@ -157,8 +157,8 @@ class ProxyPods(Value):
     def end(self, mark: Mark) -> Reports:
         """Notify the proxy pods that the Service has stopped routing to them, and return their status reports.
 
-        Each pod is notified only once. Reports are also read from terminating pods, because another process that is
-        reverting the same fault may already have deleted them.
+        Each pod is notified only once. Reports from terminating pods are included, because another process may already
+        have deleted the pods while reverting the same fault.
         """
         pods = [pod for pod in self._all_pods() if _annotation(pod, CREATED_FOR) == to_text(mark)]
         to_notify = [pod for pod in pods if not _annotation(pod, ENDING) and not is_terminating(pod)]
@@ -205,7 +205,7 @@ class ProxyPods(Value):
             pause = min(2 * pause, _LONGEST_PAUSE)
 
     def _problems(self, name: str, pods: Sequence[Json]) -> Iterator[str]:
-        """Yield the reasons why the proxy pods are not ready, from the Deployment, the pods and their sidecars."""
+        """Yield the reasons why the proxy pods are not ready, as reported by Kubernetes or by the pods' sidecars."""
         if len(pods) < COUNT:
             made: Json = {}
             with suppress(SimianError):  # without permission to read it, the other problems are still useful
@@ -286,8 +286,8 @@ def expect_room(port: KubernetesNearPort, namespace: str, spec: Json, count: int
 
     Every container in ``spec`` must set requests and limits.
 
-    The API server counts pods only when they are created, so a dry run of the Deployment does not check quotas. Quotas
-    for priority classes are ignored, because the pods' class is not known until they are created.
+    A dry run of the Deployment is not enough, because the API server enforces these quotas only when it creates the
+    pods. Quotas for priority classes are ignored, because the pods' class is not known until they are created.
 
     Raises:
         Refused: a quota would be exceeded. The message names each such quota.

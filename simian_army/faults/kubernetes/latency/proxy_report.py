@@ -50,7 +50,7 @@ def describe_effect(reports: Reports, now: datetime) -> Evidence:
 
 
 def describe_end(reports: Reports) -> str:
-    """Describe the requested effect and the measurements before, during and after the fault."""
+    """Summarise a finished fault: its intended effect, and the response times before, during and after it."""
     during, why = _most(reports, "during"), _why_unmeasured(reports)
     if reports.spec and during and not why:
         why = why_hidden(reports.spec, _most(reports, "before") or Measurement(), during)
@@ -168,10 +168,10 @@ _HIDDEN: Mapping[str, str] = {
     "slow_close": "the probe does not wait for the connection to close",
     "limit_data": "the probe transfers too little data to show the effect",
 }
-"""The toxic types that cannot be detected from successful probe requests, mapped to an explanation for the user."""
+"""Maps each toxic type whose effect the probe may miss to a message that explains why."""
 
 _SURE = 15
-"""How many probe requests a toxic (a toxiproxy effect) should have affected before it is judged not to be working.
+"""A toxic (a toxiproxy effect) is reported as not working only after it should have affected this many requests.
 
 This applies to toxics that affect only some connections. For example, if a toxic affects half of them, the probe needs
 30 responses in total. With that many, the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in

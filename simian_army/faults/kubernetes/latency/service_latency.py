@@ -1,4 +1,4 @@
-"""The ``service-latency`` fault: slow down connections to a Service with toxiproxy in unprivileged pods."""
+"""The ``service-latency`` fault: slow down a Service by routing its traffic through unprivileged toxiproxy pods."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from simian_army.sidecar.messages import SidecarSpec
 
 _SELECTOR = ("spec", "selector")
 _COPIED = ("name", "port", "protocol", "targetPort", "appProtocol")
-"""The port fields that are copied to the helper Service. ``nodePort`` is omitted, since Services cannot share one."""
+"""The port fields to copy to the helper Service. ``nodePort`` is omitted because it must be unique in the cluster."""
 
 
 class ServiceLatency(ProxyFault):

@@ -104,7 +104,7 @@ def _is_for(reference: Json, service: Json) -> bool:
 
 
 def sticky_routes(routes: Sequence[Route]) -> Iterator[str]:
-    """Yield a reason to refuse the fault for each sticky-session setting of these routes."""
+    """Yield a refusal message for each setting that enables sticky sessions on these routes."""
     for route in routes:
         # With this setting, ingress-nginx connects to the Service's cluster IP, so affinity has no effect anyway.
         if route.annotations.get("nginx.ingress.kubernetes.io/service-upstream") != "true":

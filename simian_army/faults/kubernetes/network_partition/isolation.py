@@ -21,7 +21,7 @@ _PEER_FIELDS = {"Ingress": "from", "Egress": "to"}
 class Isolation(Value):
     """The traffic that a partition blocks.
 
-    This is the traffic to or from the pods that have all the labels in ``peers``, or the networks in ``cidrs``. If
+    The other end of this traffic is either a network in ``cidrs`` or a pod that has all the labels in ``peers``. If
     neither is set, all traffic is blocked. ``directions`` are the policy types, ``Ingress`` and ``Egress``.
     """
 
@@ -53,7 +53,7 @@ class Isolation(Value):
     def policy_spec(self, labels: Mapping[str, str]) -> dict[str, Any]:
         """Return the spec of a policy for the pods with these labels.
 
-        NetworkPolicies have no deny rules, so this one blocks traffic by allowing everything else.
+        NetworkPolicies have no deny rules, so the policy allows everything except the traffic to be blocked.
         """
         rules = {
             direction.lower(): [{_PEER_FIELDS[direction]: self._allowed_peers()}] if self.is_partial else []
@@ -98,9 +98,9 @@ def _except(cidrs: Sequence[str], version: int) -> dict[str, list[str]]:
 
 
 def policies_on(pod: Json, policies: Sequence[Json], isolation: Isolation) -> dict[str, list[str]]:
-    """Return the NetworkPolicies that already select a pod in one of the directions of ``isolation``.
+    """Return the NetworkPolicies that already apply to a pod and overlap with ``isolation``.
 
-    The result maps each policy's name to those directions (``Ingress``, ``Egress``).
+    The result maps each policy's name to the overlapping directions (``Ingress``, ``Egress``).
 
     A policy with an invalid selector is assumed to match.
     """

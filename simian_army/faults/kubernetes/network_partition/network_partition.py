@@ -1,4 +1,4 @@
-"""The ``network-partition`` fault: block all of a pod's traffic, or its traffic with certain pods or networks."""
+"""The ``network-partition`` fault: cut a pod off completely, or only from certain pods or networks."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ class NetworkPartition(KubernetesFault):
     - Takes effect once the policy selects the pod and a network plugin known to enforce policies (or `enforcer`) is
       ready on every node. No traffic is sent to verify the partition.
     - Established connections may stay open, depending on the plugin.
-    - Denied for host-network pods, and if another NetworkPolicy selects the pod in a direction to be blocked, because
-      policies are additive.
+    - Denied for host-network pods. Also denied if another NetworkPolicy applies to the pod in the same direction,
+      because any traffic that it allows would still get through.
     - With `cidrs`, some plugins (Cilium) match only addresses outside the cluster. With those plugins, the pod is also
       cut off from all other pods.
     """

@@ -1,4 +1,4 @@
-"""Determine the endpoint to test on the test pod, and the dependencies whose failure can be simulated."""
+"""Determine where a resilience test sends its requests, and which dependency failures it can simulate."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ class Dependency(Value):
     ``aliases`` are the host names that the workload may use for the service. Connections to these names go to the test
     pod's sidecar, which forwards them to the real service at ``upstream``.
 
-    ``problem`` is the reason that the dependency cannot be tested, or empty if it can.
+    ``problem`` explains why the dependency cannot be tested, and is otherwise empty.
     """
 
     name: str

@@ -1,4 +1,4 @@
-"""The ``test-pod`` fault: an extra pod on which a workload's startup, shutdown and dependencies are tested."""
+"""The ``test-pod`` fault: run an extra pod to test how a workload starts, stops and handles failing dependencies."""
 
 from __future__ import annotations
 
@@ -49,7 +49,10 @@ _HEADER = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,100}: [ -~]{0,8000}")
 
 
 class PodForTests(CreatedObject):
-    """The test pod. Its name depends only on the workload, so a workload can have only one test at a time."""
+    """The extra pod on which a workload's resilience tests run.
+
+    Its name depends only on the workload, which prevents two such pods from existing at the same time.
+    """
 
     @property
     def name(self) -> str:

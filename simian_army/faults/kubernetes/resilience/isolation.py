@@ -25,7 +25,8 @@ CLUSTER_POLICIES = (
 )
 """The cluster-wide policy resources of network plugins. ``PLUGIN_POLICIES`` lists the namespaced ones.
 
-Their selectors are not parsed, so the test pod keeps every label that such a policy mentions.
+The selectors in these policies are not parsed. To be safe, a label is kept on the test pod if its key appears anywhere
+in a policy's spec.
 """
 
 

@@ -22,9 +22,9 @@ WARM_UP_LIMIT, CLIENT_ERROR_LIMIT = 60.0, 15.0
 BASELINE = 3.0
 LONGEST_GRACE = 60
 LOG_DELAYS = (3.0, 6.0, 12.0, 24.0)
-"""How far the sidecar's log may lag during the shutdown test, in seconds, for each successive attempt.
+"""The maximum lag allowed in the sidecar's log, in seconds, for each attempt at the shutdown test.
 
-If the log lags by more than the current value, the test restarts its traffic and tries the next one.
+If the lag exceeds the limit, the test restarts its traffic and retries with the next higher limit.
 """
 
 ENOUGH = 3
@@ -52,7 +52,7 @@ ADVICE = {
 
 
 class KilledWhileStarting(NotTested):
-    """Raised when a failing probe restarted ``container`` before the pod served requests.
+    """Raised if ``container`` failed a probe and was restarted before the pod could serve requests.
 
     Repeating the test with a longer startup time shows whether the container is merely slow to start.
     """
@@ -85,11 +85,11 @@ def is_serving(pod: RunningPod, since: float) -> bool:
 
 
 def wait_for_baseline(pod: RunningPod, endpoint: Endpoint) -> None:
-    """Wait until the pod is ready and serves without errors.
+    """Wait until the pod is ready and serves requests without errors.
 
     Raises:
-        NotTested: the pod does not start, become ready or serve in time.
-        KilledWhileStarting: a probe restarted a container first.
+        NotTested: the pod does not start, become ready or serve requests in time.
+        KilledWhileStarting: a probe restarted a container during startup.
     """
     if not pod.wait_until(lambda: pod.tick.number, PENDING_LIMIT):
         raise NotTested(f"the test pod did not start within {PENDING_LIMIT:g} s: {_waiting(pod)}")
@@ -112,7 +112,7 @@ def wait_for_baseline(pod: RunningPod, endpoint: Endpoint) -> None:
 
 
 def check_startup(pod: RunningPod, endpoint: Endpoint) -> ResilienceTest:
-    """Test whether the pod served requests from the moment that it reported ready. Call after ``wait_for_baseline``."""
+    """Test whether the pod could serve requests as soon as it became ready. Call after ``wait_for_baseline``."""
     requests = pod.since(pod.ready)
     failures = [request for request in requests if request.error]
     ready = f"ready after {max(0.0, pod.ready - pod.started):.1f} s"
@@ -154,7 +154,7 @@ def check_shutdown(pod: RunningPod, endpoint: Endpoint, drain: float) -> Resilie
 
 
 def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
-    """Raise an error if a container was restarted by a probe or keeps exiting; otherwise return True."""
+    """Raise an error if a container keeps exiting or was restarted after failing a probe; otherwise return True."""
     if pod.started and (killed := pod.containers_with_event("Killing")):
         if pod.ready and any(not request.error for request in pod.since(pod.ready)) and not endpoint.lacks_path:
             raise NotTested(

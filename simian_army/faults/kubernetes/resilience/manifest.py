@@ -32,7 +32,7 @@ for _ in range(600):
 
 
 class PodDesign(Value):
-    """The settings that all test pods of one run share. ``user`` is the UID of the sidecar."""
+    """The settings shared by all test pods in a run. ``user`` is the Linux user ID that the sidecar runs as."""
 
     endpoint: Endpoint
     isolation: Isolation
@@ -154,9 +154,8 @@ def _moved(port: int) -> int:
 def _move_port(spec: Json, dependency: Dependency, port: int) -> bool:
     """Make the application connect to the dependency on a different port. Return whether ``spec`` was changed.
 
-    This rewrites the dependency's ``host:port`` in commands, arguments and environment variables. The sidecar normally
-    proxies the dependency on the original ``port``, but cannot do so if the application itself listens on the same
-    port.
+    The sidecar normally proxies the dependency on the dependency's own ``port``. If the application also listens on
+    that port, the two would conflict, so ``host:port`` is rewritten in commands, arguments and environment variables.
     """
     address = re.compile(rf"(?<![-\w.])({'|'.join(map(re.escape, dependency.aliases))}):{port}(?![0-9])")
     before = deepcopy(spec)

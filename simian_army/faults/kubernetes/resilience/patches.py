@@ -41,7 +41,7 @@ class TemplateChange(Value):
     def for_workload(self, source: Json, verified: str) -> VerifiedPatch | None:
         """Convert this change to a patch for ``source``, the Deployment or Rollout that defines the pod template.
 
-        ``verified`` describes the test result that showed that the change works. Return None if the change refers to a
+        ``verified`` describes how a test confirmed that the change works. Return None if the change refers to a
         container that is no longer in the template.
         """
         operations: list[Json] = []

@@ -120,7 +120,7 @@ class RunningPod(Struct):
         return {name: status for name, status in _statuses(self.obj) if name in names}
 
     def exits(self) -> Mapping[str, int]:
-        """Return the number of exits of each container that has exited at least once."""
+        """Return how many times each container has exited, omitting containers that never have."""
         counts = {
             name: int(status.get("restartCount") or 0)
             + bool(at(status, "state.terminated") or (at(status, "state.waiting") and status.get("lastState")))
@@ -153,7 +153,8 @@ class RunningPod(Struct):
     def node_time(self) -> float:
         """Estimate the current time on the node.
 
-        The estimate is based on timestamps in the sidecar's log, so it lags by the shortest log delay seen so far.
+        The estimate comes from timestamps in the sidecar's log. Log lines take time to arrive, so it lags by the
+        delivery time of the fastest line so far.
         """
         return self.port.clock.monotonic() + (self._offset or 0.0)
 

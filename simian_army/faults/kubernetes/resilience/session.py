@@ -41,7 +41,7 @@ from simian_army.faults.kubernetes.resilience.running_pod import NotTested, Runn
 from simian_army.faults.kubernetes.resilience.workload import Workload
 
 CLEANUP_GRACE = 10
-"""The grace period, in seconds, for cleaning up a test pod. The shutdown test uses its own grace period."""
+"""The termination grace period, in seconds, for deleting a used test pod. It does not apply to the shutdown test."""
 
 _CANNOT_TEST = (NotTested, Refused, PlatformError)
 
@@ -49,7 +49,7 @@ _CANNOT_TEST = (NotTested, Refused, PlatformError)
 class ResiliencePlan(Value):
     """The tests planned for one workload. ``report`` is the initial report, in which no test has a result yet.
 
-    ``exempt`` holds the text of each of the workload's exemptions, keyed by weakness.
+    ``exempt`` maps each exempted weakness to the text of its exemption.
     """
 
     workload: Workload

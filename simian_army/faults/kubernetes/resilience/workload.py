@@ -1,4 +1,4 @@
-"""Find the pod template that a workload currently runs, and refuse workloads for which an extra replica is unsafe."""
+"""Find a workload's current pod template, and refuse to test the workload if running an extra replica is unsafe."""
 
 from __future__ import annotations
 

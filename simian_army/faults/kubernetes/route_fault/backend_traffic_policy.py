@@ -76,7 +76,7 @@ class TrafficPolicyRoutes(Routes):
         return dict.fromkeys(str(backend["name"]) for backend in backends)
 
     def _routes(self, port: KubernetesNearPort, fault: Fault) -> Iterator[Json]:
-        """Fetch the routes listed in the policy's ``targetRef`` or ``targetRefs``. They must be in its namespace."""
+        """Fetch the routes listed in the policy's ``targetRef`` or ``targetRefs``, from the policy's own namespace."""
         single = value_at(self.obj, ("spec", "targetRef"))
         named = [*items_at(self.obj, ("spec", "targetRefs")), *([single] if single else [])]
         others = [str(target.get("kind")) for target in named if str(target.get("kind")).lower() not in ROUTE_KINDS]

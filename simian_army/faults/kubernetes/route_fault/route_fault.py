@@ -1,4 +1,4 @@
-"""The ``route-fault`` fault: make a mesh's or gateway's proxies delay requests or return errors."""
+"""The ``route-fault`` fault: make a service mesh or gateway delay requests or return errors."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class RouteFault(KubernetesFault):
 
     - Adds the fault to every HTTP or gRPC route of the resource, except a VirtualService's redirects and direct
       responses. Needs no proxy pods.
-    - Takes effect once the resource has the fault and its status shows no error. No requests are measured.
+    - Takes effect once the resource has been updated and its status shows no error. No requests are measured.
     - Callers cannot be detected, so only the opt-in of the pods behind the routes is checked.
     - See [side effects and restrictions](../guides/latency.md#requests-in-a-mesh-or-gateway).
     """
@@ -205,7 +205,7 @@ def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch
 
 
 def _expect_no_controller(fault: Fault, obj: Json) -> None:
-    """Refuse if a controller such as Flagger owns the resource, because it would remove the fault immediately."""
+    """Raise Refused if the resource is owned by a controller, such as Flagger, that would undo the fault."""
     for owner in items_at(obj, ("metadata", "ownerReferences")):
         if owner.get("controller") is True:
             name = f"{owner.get('kind')} {owner.get('name')}"

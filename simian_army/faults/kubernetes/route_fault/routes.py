@@ -20,7 +20,10 @@ ROUTE_KINDS = ("httproute", "grpcroute")
 
 
 class RequestFault(Value):
-    """The fault to apply to a percentage of requests: a delay in milliseconds, an HTTP or gRPC status, or both."""
+    """A fault that delays a percentage of requests, aborts them with an HTTP or gRPC status, or does both.
+
+    ``latency`` is in milliseconds.
+    """
 
     latency: int
     status: int
@@ -38,8 +41,7 @@ class RouteField(Value):
 class Routes(Value):
     """A snapshot of the routes in a custom resource, such as a VirtualService.
 
-    ``path`` is the path to the field that the fault changes. It is used to find out from ``managedFields`` which tools
-    manage that field.
+    ``path`` locates the field that the fault changes, so that the field's managers can be found in ``managedFields``.
     """
 
     obj: Json
@@ -63,7 +65,7 @@ class Routes(Value):
         raise NotImplementedError
 
     def expect_in_use(self, port: KubernetesNearPort, fault: Fault, services: Sequence[Json]) -> None:
-        """Check that the mesh or gateway actually uses this resource, as far as the Kubernetes objects show.
+        """Check that the mesh or gateway uses this resource. The check relies only on the Kubernetes objects.
 
         Raises:
             Refused: the resource is not in use.

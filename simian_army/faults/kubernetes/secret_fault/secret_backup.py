@@ -84,8 +84,8 @@ def delete_backup(secrets: SecretsPort, target: Target, mark: Mark) -> None:
 class LeftoverBackups(Value):
     """Finds leftover ``secret-fault`` backup Secrets after all of a fleet's faults have ended.
 
-    ``finder`` lists only metadata, and never reads a Secret's values. The labels in its results also include
-    ``SOURCE_ANNOTATION``, which names the Secret and key that were backed up.
+    ``finder`` lists only metadata, and never reads a Secret's values. It must be configured to read
+    ``SOURCE_ANNOTATION``, which names the original Secret and key.
     """
 
     finder: Finder

@@ -153,9 +153,9 @@ class SecretFault(KeyFault):
     def _revert_without_backup(self, fault: Fault, mark: Mark, secret: Json | None) -> Evidence:
         """Finish a revert when the backup is missing or modified, or the Secret itself has been deleted.
 
-        The original value cannot be restored, so this removes the fault's mark and deletes any remaining backup.
-        If the Secret may still contain the injected value, the revert fails and asks the user to restore the value
-        manually.
+        The original value cannot be restored, so this removes the fault's label and annotations, and deletes any
+        remaining backup. If the Secret may still contain the injected value, the revert fails and asks the user to
+        restore the value manually.
         """
         undo = fault.undo or mark.undo
         change = self.change(undo)

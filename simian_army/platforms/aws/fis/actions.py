@@ -77,7 +77,7 @@ class Effect(Value):
 class Action(Value, rename="camel"):
     """An action in an FIS experiment template.
 
-    Each value in ``targets`` names an entry in the template's ``targets`` section.
+    The values of ``targets`` are names that refer to the template's top-level target definitions.
     """
 
     action_id: str

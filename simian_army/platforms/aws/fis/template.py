@@ -99,7 +99,7 @@ class TemplateTarget(Value, rename="camel"):
         return bool(self.resource_arns) or any(self.resource_tags.get(key) == "enabled" for key in OPT_IN_TAGS)
 
     def most_chosen(self, among: int) -> int:
-        """Return how many resources FIS selects from ``among`` candidates. Percentages are rounded down."""
+        """Return how many resources FIS selects, given the number of candidates (``among``). Percentages round down."""
         mode, _, number = self.selection_mode.removesuffix(")").partition("(")
         if mode not in ("COUNT", "PERCENT") or not number.isdecimal():
             return among
@@ -124,7 +124,7 @@ class Options(Value, rename="camel"):
 
 
 class Template(Value, rename="camel"):
-    """The fields that determine a template's behaviour. Tags, timestamps and descriptions are omitted."""
+    """An FIS experiment template, without the fields that do not affect behaviour (tags, timestamps, descriptions)."""
 
     actions: Mapping[str, Action] = field(default_factory=dict)
     targets: Mapping[str, TemplateTarget] = field(default_factory=dict)
@@ -179,7 +179,7 @@ class Template(Value, rename="camel"):
         return (action for action in self.actions.values() if target in action.targets.values())
 
     def stops(self, target: str) -> bool:
-        """Return whether any action on this template target makes instances unavailable, directly or indirectly."""
+        """Return whether any FIS action on the named target makes instances unavailable, directly or indirectly."""
         return any(action.effect.stops for action in self.actions_on(target))
 
     def with_chosen(self, chosen: Mapping[str, Sequence[str]]) -> Template:

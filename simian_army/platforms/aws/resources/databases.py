@@ -122,7 +122,7 @@ def health_of_members(group: Group, arn: str, members: Mapping[str, str], parts:
 
     ``members`` maps each instance's name to its state. ``parts`` does the same for other components, such as shards.
 
-    Guards work out how many instances a fault takes down by looking for its target's ID in ``Health.up``. A failover
+    To count the instances that a fault takes down, guards look up the target ID in ``Health.up``. A failover
     targets the whole database or cache (``arn``) but takes down only one instance, so the first instance in ``members``
     is given ``arn`` as its ID.
     """

@@ -95,8 +95,8 @@ class ExperimentTemplates(Resources):
 def _flaws(obj: Obj) -> dict[str, object]:
     """Return the ``Target.facts`` entries that conformity rules use to check an FIS experiment template.
 
-    ``alarms`` is the number of stop condition alarms. ``unbounded`` lists the template's targets that neither list ARNs
-    nor filter by the opt-in tag.
+    ``alarms`` counts the alarms that can stop the experiment. ``unbounded`` names the template's targets that are not
+    restricted by ARN or by the opt-in tag.
     """
     try:
         template = Template.read(obj)

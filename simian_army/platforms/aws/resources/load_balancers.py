@@ -152,7 +152,7 @@ def state_of(target: Json) -> str:
 
 
 def is_ailing(target: Json) -> bool:
-    """Return whether a target should receive requests but is unhealthy."""
+    """Return True if a load balancer target is unhealthy although it is meant to be serving requests."""
     return state_of(target) in _AILING
 
 
