@@ -57,7 +57,7 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
         return
     if monkey.on != "kubernetes":
         why = f"`announce` is not supported on {monkey.on}, because owners need a Kubernetes annotation to opt out"
-        yield "announce", why, "remove `announce`, and use `simian plan --ical` to list upcoming runs"
+        yield "announce", why, "remove `announce`, and share the calendar from `simian plan --ical` instead"
     if monkey.schedule.after:
         why = "a run triggered by a rollout cannot be announced in advance"
         yield "announce", why, "set `every`, `cron` or `mtbf` in `schedule`, or remove `announce`"

@@ -32,11 +32,13 @@ def setting_for(platform: str, *names: str) -> str:
 class IdentityGuard(Value):
     """Deny faults on any cluster, account or region that the configuration does not name.
 
-    A dry run does not check ``known`` or ``regions``. These attributes are keyed by platform:
+    The following attributes are keyed by platform:
 
     - ``known``: the allowed cluster UID, accounts or endpoints. A platform with no entry gets no faults.
     - ``servers``: the expected API URL. With no entry, the URL is not checked.
     - ``regions``: the allowed regions. With no entry, the region is not checked.
+
+    A dry run does not check ``known`` or ``regions``.
     """
 
     name: ClassVar[str] = "identity"

@@ -1,4 +1,4 @@
-"""Build the components with which the agent starts the watchdog and records active faults for it.
+"""Build the components that the agent uses to start the watchdog and record active faults.
 
 `watchdog_process.py` builds the watchdog itself, which uses these records to revert faults if the agent dies.
 """

@@ -23,8 +23,8 @@ class Console(Value):
     """The dependencies shared by all views.
 
     - ``context``: the configuration, ledger and clock that the views read from.
-    - ``readings``: the cached state of the leader, halts and the watchdog.
-    - ``agents_fleet``: the agent's fleet, if the console runs in an agent.
+    - ``readings``: the cached leader, halt and watchdog status.
+    - ``agents_fleet``: the agent's monkeys, guards and platform connections, if the console runs inside an agent.
     - ``game_days``: the game day files that users can start from the console.
     - ``stopping``: set when the console shuts down.
     - ``closing``: cleanup callbacks. They run after ``stopping`` is set, and may wait for a view's background work.

@@ -319,9 +319,9 @@ class SqlLedger(Struct):
         return [from_row(row) for row in rows]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a row number after which the ledger has no failed outcomes for the monkey named ``entry``.
+        """Return an upper bound on the row number of a monkey's latest failure, or 0 if it has never failed.
 
-        Return 0 if the monkey has never had a failed outcome.
+        ``entry`` is the monkey's name.
         """
         with self.database.read() as connection:
             return find_last_bad_outcome(connection, entry)

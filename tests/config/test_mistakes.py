@@ -32,7 +32,7 @@ MISTAKES = {
         ("", ": is empty: set a value, or remove the key"),
     ],
     "monkeys": [("{pods: {use: chaos}}", ": must be a list: begin each entry with a dash (-)")],
-    "monkeys[0].select.labels": [("{app: web}", ": use a setting such as `labels: app=web`")],
+    "monkeys[0].select.labels": [("{app: web}", ": use a setting such as `labels: app=web,tier in (a,b)`")],
     "platforms.kubernetes.server": [("shop-eu", ": 'shop-eu' is not a valid server URL: use a value such as https://")],
     "platforms.kubernetes.labels": [
         ("{cost-centre: 4711}", ".cost-centre: must be a string: put it in quotes"),

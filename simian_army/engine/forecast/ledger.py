@@ -159,7 +159,7 @@ class SimulatedLedger(Struct):
         return [*real, *earlier, *(event for event in simulated if event.run in runs)]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return a ledger row number after which none of the monkey's faults failed, or 0 if none has ever failed.
+        """Return an upper bound on the row number of the monkey's latest failure, or 0 if it has never failed.
 
         Only the real ledger is queried, because simulated faults always pass.
         """

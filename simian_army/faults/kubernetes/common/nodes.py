@@ -124,7 +124,7 @@ The revert uses this list to remove them even if the fault's signed annotation (
 from earlier releases also depend on it.
 """
 
-UNDO_ANNOTATIONS = {"annotations": "the annotations that the fault adds so that autoscalers do not remove the node"}
+UNDO_ANNOTATIONS = {"annotations": "the annotations added by the fault to prevent autoscalers from removing the node"}
 """The help text for the ``annotations`` key in a node fault's undo data. See ``annotations_to_add``."""
 
 
