@@ -30,9 +30,9 @@ from simian_army.scheduler.calendars.holidays import (
 
 REFRESH = {"url": timedelta(minutes=10), "file": timedelta(seconds=2)}
 STALE = {"url": timedelta(hours=1), "file": timedelta(minutes=1)}
-"""The default cache durations for an iCalendar feed, depending on whether it comes from a URL or a local file.
+"""How long to cache an iCalendar feed by default. URLs and local files have different defaults.
 
-``REFRESH`` is how often the calendar is reloaded, and ``STALE`` is how long a cached copy stays valid.
+The feed is reloaded every ``REFRESH``, and the cached copy expires after ``STALE``.
 """
 
 WORDS = ("weekdays", "daily", "dates", "days", "holidays", "ical", "calendar")

@@ -71,7 +71,7 @@ class GameDayObjects(Section):
         for where, probe in self.keyed_probes().items():
             queries = [*filter(None, [probe.query]), *probe.matchers]
             if probe.node_pressure or any(query.names - {"namespace"} for query in queries):
-                why = "a game day probe has no target, so it cannot refer to one"
+                why = "this probe depends on a target, but game day probes run without one"
                 yield where, why, "use only the placeholder $namespace, and do not use `node_pressure`"
 
 

@@ -12,7 +12,7 @@ NAME = r"^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?)?$"
 
 
 class HaltSection(Section):
-    """Settings for the file and the ConfigMap that you can use to halt all faults, even if the ledger is down."""
+    """Settings for halting all faults with a file or a ConfigMap. Both work even if the ledger is down."""
 
     file: str = Field(
         default="simian.halt",
@@ -44,7 +44,7 @@ class WatchdogSection(Section):
         pattern=NAME,
         max_length=63,
         description=(
-            "Namespace of the Secrets that store the watchdog's records. Defaults to the agent's namespace. Outside a "
-            "cluster, the records are stored in files by default."
+            "Store the watchdog's records as Secrets in this namespace. If unset, an in-cluster agent uses its own "
+            "namespace, and an agent outside a cluster uses files."
         ),
     )

@@ -48,8 +48,8 @@ class JudgeMetric(Section):
         default={},
         examples=["{InstanceId: $members}"],
         description=(
-            "All dimensions of the CloudWatch metric. `$members` expands to the name of each pod or instance, and the "
-            "results are averaged."
+            "The CloudWatch metric's dimensions; list all of them. Use `$members` in place of the pod or instance "
+            "name. The metric is read for each pod or instance, then averaged."
         ),
     )
     statistic: str = Field(
@@ -71,8 +71,9 @@ class JudgeMetric(Section):
         default=FATAL,
         examples=["5x"],
         description=(
-            "Fail the comparison, regardless of other metrics, if this metric is worse than the control group's by "
-            "more than this factor (such as `5x`), with statistical confidence. Does not apply to `info` metrics."
+            "How much worse this metric must be to fail the comparison on its own. For example, `5x` requires "
+            "statistical confidence that it is more than five times worse than in the control group. "
+            "Does not apply to `info` metrics."
         ),
     )
     limit: float | None = Field(

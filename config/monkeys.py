@@ -56,7 +56,7 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
     if monkey.announce is None:
         return
     if monkey.on != "kubernetes":
-        why = f"`announce` is not supported on {monkey.on}, because owners need a Kubernetes annotation to opt out"
+        why = f"`announce` is not supported on {monkey.on}: owners can opt out of an announced run only on Kubernetes"
         yield "announce", why, "remove `announce`, and share the calendar from `simian plan --ical` instead"
     if monkey.schedule.after:
         why = "a run triggered by a rollout cannot be announced in advance"
@@ -151,7 +151,10 @@ class Stages(Section):
     """Limits the number of targets per run. The limit starts low, and rises in stages as runs succeed."""
 
     steps: tuple[Annotated[Amount, BeforeValidator(_parse_step)], ...] = Field(
-        description="Maximum number of targets per run for each stage: a count, or a percentage of eligible targets."
+        description=(
+            "Maximum number of targets per run, with one entry for each stage. Each entry is a count or a percentage "
+            "of the eligible targets."
+        )
     )
     widen_after: int = Field(
         default=5,
@@ -306,7 +309,10 @@ class Select(Section):
     )
     owners: Annotated[Patterns, Some, AfterValidator(_check_owners)] = Field(
         default=(),
-        description="Top-level owner kinds, such as `Deployment`, or `none` for no owner. Kubernetes only.",
+        description=(
+            "Kinds of top-level owner to select, such as `Deployment`. Use `none` to select targets that have no "
+            "owner. Kubernetes only."
+        ),
     )
     min_age: Duration = Field(
         default=timedelta(0),

@@ -95,7 +95,8 @@ class Kubernetes(Section):
         ge=1,
         le=10_000,
         description=(
-            "Number of objects per page in list requests. By default, metadata-only requests fetch 2000 per page."
+            "Number of objects per page in list requests. "
+            "If you leave this at 500, requests that fetch only metadata use a page size of 2000 instead."
         ),
     )
     timeout: Duration = Field(default=timedelta(seconds=5), description="Request timeout.")

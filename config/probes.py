@@ -182,8 +182,8 @@ class ProbeSection(Section):
         default="",
         pattern=r"^([a-z]{2,}(-[a-z0-9]+)+)?$",
         description=(
-            "AWS region for signing requests to Amazon Managed Service for Prometheus with SigV4. Credentials come "
-            "from `platforms.aws.profile` or the environment."
+            "To query Amazon Managed Service for Prometheus, set this to its AWS region. Requests are then signed "
+            "with SigV4, using credentials from `platforms.aws.profile` or the environment."
         ),
     )
     ca: str = Field(

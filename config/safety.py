@@ -78,7 +78,7 @@ class ForeignLabel(Section):
             raise LocatedError([(word, "Simian Army's own labels do not need to be listed", "remove this entry")])
         if self.key.startswith(CLUSTERS):
             raise LocatedError(
-                [(word, "this key cannot be used to opt in, because it is set by the cluster", "use another key")]
+                [(word, "the cluster sets this key automatically, so it cannot count as an opt-in", "use another key")]
             )
         if not self.faults:
             raise LocatedError([("faults", "must list at least one fault", f"set faults: [{', '.join(POD_KILLS)}]")])
@@ -105,7 +105,7 @@ class ForeignLabel(Section):
         wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
         if tool and wider:
             message, hint = (
-                f"{self.key} cannot enable this fault: the key belongs to {tool}, a tool that only kills pods",
+                f"{self.key} cannot enable this fault: it is an opt-in for {tool}, which only kills pods",
                 f"use only {', '.join(POD_KILLS)}",
             )
             raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
@@ -210,14 +210,14 @@ def _check_policies(patterns: Names) -> Names:
 def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
     """Explain why the rule ``name`` is not allowed in ``safety.conformity``, as (message, suggestion)."""
     if name in known:
-        return f"rule {name} checks the results of past faults, so it cannot be used to deny new ones", "remove it"
+        return f"rule {name} only reports on past faults, and cannot be a requirement for new ones", "remove it"
     return f"unknown conformity rule {name}", suggest_or_list(name, known)
 
 
 class Safety(Section):
     """Limits and conditions for all faults."""
 
-    opt_in: OptIn = optional_section("Labels and annotations from other tools that also opt a target in.")
+    opt_in: OptIn = optional_section("Other tools' labels and annotations that also count as opting in to faults.")
     blackouts: tuple[BlackoutSection, ...] = Field(
         default=(), description="Time windows in which no new fault starts and any active fault is reverted."
     )
@@ -261,7 +261,7 @@ class Safety(Section):
     policies: Annotated[Names, AfterValidator(_check_policies)] = Field(
         default=(),
         examples=['[require-probes, "kyverno/*"]'],
-        description="Deny faults on a workload if a policy report shows that it fails any of these policies.",
+        description="Deny faults on workloads that fail any of these policies, according to their policy reports.",
     )
     policy_warnings: bool = Field(
         default=False, description="When checking `policies`, treat a `warn` result in a policy report as a failure."

@@ -206,9 +206,9 @@ class MonkeyEntry(Section):
     traffic: bool = Field(
         default=False,
         description=(
-            "Send requests to the Service of each affected workload, and fail the run if the requests fail. The "
-            "annotation `simian-army/request` sets the path. Without this annotation, connections are opened but no "
-            "request is sent. Kubernetes only."
+            "Send test traffic to each affected workload's Service, and fail the run if that traffic fails. By "
+            "default, this only opens TCP connections. To send HTTP requests, set the workload's "
+            "`simian-army/request` annotation to a URL path. Kubernetes only."
         ),
     )
     judge: JudgeSection | None = Field(

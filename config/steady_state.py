@@ -66,8 +66,8 @@ class SteadyStateSection(ProbeSection):
         default=None,
         gt=timedelta(0),
         description=(
-            "For `http`, the maximum response time, up to 10s. For `workload`, the time allowed to become ready "
-            "after the fault; by default, the workload must stay ready throughout."
+            "For `http`, how long a response may take (at most 10s). For `workload`, how long the workload may take "
+            "to become ready again after the fault; if unset, it must stay ready the whole time."
         ),
     )
     rate: int = Field(
@@ -84,8 +84,8 @@ class SteadyStateSection(ProbeSection):
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "Time allowed for the probe to recover, measured from the end of the fault (or from injection, for a "
-            "momentary fault). If set, a failing probe does not end the fault early."
+            "How soon the probe must pass again after the fault ends. A momentary fault, such as a pod eviction, "
+            "ends as soon as it is injected. If this is set, a failing probe does not end the fault early."
         ),
     )
     tolerated: bool = Field(
@@ -120,6 +120,6 @@ class SteadyStateSection(ProbeSection):
         if self.rate == 1:
             yield (
                 "rate",
-                "1 request per second is too few to detect an outage, which is defined as 3 failures within 2 s",
+                "1 request per second is not enough: it takes 3 failed requests within 2 s to detect an outage",
                 "use at least 2, or 0 to disable high-rate probing",
             )

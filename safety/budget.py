@@ -22,7 +22,7 @@ from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 HOUR = timedelta(hours=1)
 
 LATE_START = timedelta(seconds=30)
-"""A fault may start at most this long before a cooldown or rate limit would allow it. See ``late_start``.
+"""The maximum tolerance for timing differences when we check a cooldown or rate limit. See ``late_start``.
 
 Faults start slightly after their scheduled time, so two hourly faults can be just under an hour apart. Without this
 tolerance, `cooldown: 1h` would deny every other run of a monkey with `every: 1h`.
@@ -72,7 +72,7 @@ class BudgetGuard(Value):
         return Verdict(self.name, not full, reason, final=any(count.final for count in full), fix=fix, key=keys)
 
     def looks_back_to(self, now: datetime) -> datetime:
-        """Return the start of the period whose faults count towards the limits."""
+        """Return how far back the fault history must go for this guard to check its limits."""
         budgets = (self.fleet, *self.monkeys.values())
         return min((start for limits in budgets for start in limits.since(now, self.week)), default=now)
 
@@ -99,10 +99,10 @@ class BudgetGuard(Value):
 
 
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Suggest waiting until an active fault ends, if a limit has been reached and there is no better advice for it.
+    """Suggest that the user wait for an active fault to end, or raise the limits that have been reached (``full``).
 
-    ``full`` lists the limits that have been reached. Raising them is suggested too, unless they include ``per_group``
-    or ``max_percent``.
+    Limits that come with their own fix are ignored. If ``per_group`` or ``max_percent`` is among the rest, suggest only
+    waiting.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -144,10 +144,7 @@ class Limits(Value):
     cooldown: Gap | None = None
 
     def since(self, now: datetime, week: WorkingWeek) -> Iterator[datetime]:
-        """For each time-based limit, yield the time from which faults count, such as an hour ago for ``per_hour``.
-
-        The time-based limits are ``per_hour``, ``per_day`` and ``cooldown``.
-        """
+        """Yield the start of each limit's time window. For ``per_hour``, for example, this is an hour ago."""
         if self.per_hour is not None:
             yield now - HOUR
         if self.per_day is not None:
@@ -280,7 +277,7 @@ class BudgetCounter(Value):
         }
         fullest = max(places, key=lambda place: len(faults[place]))
         unknown = sum(kind not in attempt.places for attempt in faults[fullest])
-        where = f" in {kind} {fullest}" + (f", counting {unknown} whose {kind} is unknown" if unknown else "")
+        where = f" in {kind} {fullest}" + (f", including {unknown} whose {kind} is unknown" if unknown else "")
         return self._count_open(name, where, faults[fullest], limit)
 
     def _count_share(self, name: str, percent: int, faults: Sequence[Attempt], where: Place, size: int) -> Count:
@@ -347,7 +344,7 @@ class BudgetCounter(Value):
         target, needed = self.scene.fault.target, -(-100 // percent)
         if name == "max_percent" and _has_group(target):
             return more_members(target.group, plural(self._kind), size, needed)
-        return Fix("other", f"{name} allows no faults unless there are {needed} or more {plural(self._kind)}")
+        return Fix("other", f"{name} rounds down to 0 faults when there are fewer than {needed} {plural(self._kind)}")
 
     def _count_stopped_members(self, percent: int) -> Iterator[Count]:
         """Check ``max_percent`` for each indirectly affected group, such as a workload with pods on a drained node."""
@@ -363,9 +360,10 @@ class BudgetCounter(Value):
     def _refuse(self, group: str, members: Mapping[str, Target], percent: int) -> Iterator[Refusal]:
         """Yield a refusal if the fault would stop more of a group's pods or instances than ``max_percent`` allows.
 
-        ``members`` holds the pods or instances that would be stopped, by ID. A limit above 0% always allows at least
-        one to be stopped. Otherwise the limit could round down to zero for a two-replica workload, whose nodes could
-        then never be drained.
+        ``members`` holds the pods or instances that would be stopped, by ID.
+
+        Any limit above 0% allows at least one to be stopped. Without this minimum, 25% of two replicas would round down
+        to zero, and a node that runs either replica could never be drained.
         """
         scene, health = self.scene, (self.scene.group_health or {}).get(group)
         size = None if health is None or health.whole is None else health.wanted
@@ -377,7 +375,9 @@ class BudgetCounter(Value):
         noun = plural(next(iter(members.values())).kind)
         spread = f"spread the {noun} of {group} over more nodes or zones: only {most} may be stopped at a time"
         if scene.fault.target.platform == "aws":
-            spread = f"configure the fault to stop fewer {noun} at a time: max_percent allows {most} in {group}"
+            spread = (
+                f"configure the fault to stop fewer {noun} at a time: max_percent sets a limit of {most} for {group}"
+            )
         fix = Fix("other", spread) if stopped > most else OTHERS_OPEN
         if size is None:
             yield Refusal(f"this fault stops {stopped} {noun} in {group}, but the group's size is unknown", fix)
@@ -421,9 +421,9 @@ class BudgetCounter(Value):
 
 
 def late_start(period: timedelta) -> timedelta:
-    """Return how early a fault may start, relative to the end of a cooldown or rate limit ``period``.
+    """Return the tolerance to subtract from a cooldown or rate limit period.
 
-    This tolerance allows for small scheduling delays. It is ``LATE_START`` or 5% of the period, whichever is shorter.
+    Without it, a run that starts slightly late could cause the next run to be denied for starting too soon.
     """
     return min(LATE_START, period / 20)
 
@@ -442,10 +442,10 @@ def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
 
 
 def _is_similar(target: Target, attempt: Attempt) -> bool:
-    """Return whether an earlier fault counts as being in the same group as ``target``, a node or an ungrouped target.
+    """Return whether an earlier fault counts toward the per-group limits for ``target``.
 
-    For per-group limits, all ungrouped targets in one scope (such as a namespace) form one group. All nodes form
-    another, even if they have an owner.
+    This function handles two special cases. All nodes are treated as one group, even if they have different owners.
+    Targets that have no group are grouped by scope, such as their namespace.
     """
     # Only nodes have an empty scope, so comparing scopes is enough to recognize an earlier fault on a node.
     return attempt.scope == target.scope and (target.kind == "node" or not attempt.group)

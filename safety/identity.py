@@ -49,8 +49,8 @@ class IdentityGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Check that the connected cluster, account or server is the one that the configuration specifies.
 
-        A denial is final (no other target is tried), because all targets in a run share one platform. The exception is
-        a denial based on the region, since targets can be in different regions.
+        After a denial, the run tries no other targets, because they are all on the same platform. If only the region is
+        wrong, the run continues, because other targets may be in an allowed region.
         """
         identity, platform = scene.identity, scene.fault.target.platform
         if identity is None:

@@ -73,10 +73,10 @@ class ConsentKeys(Value):
 
     - ``use``: the label for the kind of monkey, such as ``simian-army/chaos``.
     - ``fault``: the label for this particular fault, such as ``simian-army/chaos.pod-evict``.
-    - ``others``: other tools' opt-in labels that are accepted on a workload, by key.
-    - ``anywhere``: the subset of ``others`` that is accepted on any object, such as a pod or a namespace.
-    - ``names``: display names of the labels that are accepted on any object.
-    - ``workload_names``: display names of the labels that are accepted only on workloads.
+    - ``others``: other tools' labels that also count as an opt-in when set on a workload.
+    - ``anywhere``: the labels in ``others`` that can be set on any object, such as a pod or a namespace.
+    - ``names``: the labels that work on any object, formatted for messages.
+    - ``workload_names``: the labels that work only on workloads, formatted for messages.
     - ``own``: if true, only the ``fault`` label can allow the fault.
     """
 
@@ -333,8 +333,8 @@ class OptInGuard(Value):
     - ``by_name``: for platforms without labels, the names of the targets that have opted in. These are shell-style
       patterns, and a leading ``!`` excludes.
     - ``also``: other tools' labels that are accepted as an opt-in.
-    - ``own``: maps a fault kind to True if it requires an opt-in label that names the fault. On a platform without
-      labels, these faults require the target's exact name to be listed.
+    - ``own``: for each fault kind, whether a target must opt in to that fault specifically, with a label that names it.
+      On a platform without labels, the target must be listed by its exact name instead.
     """
 
     name: ClassVar[str] = GUARD

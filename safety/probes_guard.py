@@ -28,9 +28,11 @@ It returns an empty string if the comparison is possible, and otherwise the reas
 class ProbesGuard(Value):
     """Deny faults while a probe in `safety.probes` is unhealthy or does not respond.
 
-    The probes in the monkey's ``steady_state`` count too. A fault is also denied if the monkey's canary judge has no
-    comparable control group; ``judges`` maps each monkey's name to the function that checks this. While a fault is
-    active, the guard uses the latest probe results instead of waiting for new ones.
+    The guard also checks the monkey's ``steady_state`` probes. While a fault is active, it uses the latest probe
+    results instead of waiting for new ones.
+
+    If the monkey compares metrics against a control group, the fault is denied unless a suitable control group exists.
+    ``judges`` holds this check for each monkey.
     """
 
     name: ClassVar[str] = "probes"
@@ -59,7 +61,7 @@ class ProbesGuard(Value):
         return Verdict(self.name, not problems, reason, final=final, fix=FIX if problems else None)
 
     def cannot_compare(self, scene: Scene) -> str:
-        """Explain why the metrics of the affected and control groups could not be compared during this fault.
+        """Return the reason, if any, why this fault's affected and control groups cannot be compared.
 
         Return an empty string if they can be compared, the fault is already active, or the monkey has no ``judge``
         section.

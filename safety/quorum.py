@@ -41,7 +41,7 @@ class Refusal(Value):
 SPARED = Fix("setting", "choose another target: safety.quorum.spare protects this one", "safety.quorum.spare")
 KEEPS_ALL = Fix(
     "setting",
-    "lower safety.quorum.keep: at 100%, no replica may ever be stopped",
+    "set safety.quorum.keep below 100%; otherwise no replica can ever be stopped",
     "safety.quorum.keep",
 )
 MISSING = Fix("wait", "wait until all replicas are ready")
@@ -163,7 +163,10 @@ class QuorumGuard(Value):
         if stopped == BLAST_RADIUS:
             return self._check_reach(scene)
         if stopped != TARGET:
-            reason = f"cannot determine which targets {kind} stops (its `unavailable` option is {stopped or 'not set'})"
+            reason = (
+                f"cannot determine what the {kind} fault would take down "
+                f"(its `unavailable` option is {stopped or 'not set'})"
+            )
             return self._verdict("", [Refusal(reason, Fix("other", f"set `unavailable` in the {kind} plug-in"))])
         spared = self.spared.why(target, scene.health)
         refusals = [Refusal(spared, SPARED)] if spared else []

@@ -45,7 +45,7 @@ class RecoveryGuard(Value):
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
             reason = (
-                f"not applicable: only other workloads have failed runs awaiting analysis ({len(bad_runs)} in total)"
+                f"not applicable: all failed runs awaiting analysis ({len(bad_runs)} in total) are on other workloads"
             )
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))

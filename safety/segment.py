@@ -28,9 +28,9 @@ class Segment(Value):
     ``namespaces`` and ``zones`` are shell-style patterns, where a leading ``!`` excludes. ``version`` has the form
     ``label=pattern``.
 
-    ``percent`` selects that share of all groups by hashing the fleet's name, ``salt`` and the group's name. A group is
-    therefore always entirely in or entirely out, and raising the percentage keeps the groups that were already
-    selected. A target without a group is hashed by its ID.
+    ``percent`` selects a percentage of the groups, such as Deployments, and never splits a group. The choice is based
+    on a hash of the fleet name, ``salt`` and the group name, so raising the percentage only adds groups. If a target
+    has no group, its ID is used in place of the group name.
     """
 
     namespaces: tuple[str, ...] = ()
@@ -82,7 +82,7 @@ class ZoneGuard(Value):
     monkeys: Mapping[str, Segment] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check that the monkey's ``segment`` setting allows every zone that the target runs in."""
+        """Check that the target runs only in zones where the monkey may inject faults (the ``segment`` setting)."""
         segment = self.monkeys.get(scene.entry)
         if segment is None or not segment.zones:
             return _unrestricted(ZONE, scene.entry)

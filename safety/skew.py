@@ -11,7 +11,7 @@ from simian_army.core.values import Value
 
 LIMIT = timedelta(seconds=5)
 LONGEST_AGE = timedelta(seconds=60)
-SET_CLOCK = Fix("other", "synchronise both clocks with NTP, for example with `timedatectl set-ntp true` or chrony")
+SET_CLOCK = Fix("other", "synchronise the local and server clocks with NTP (`timedatectl set-ntp true` or chrony)")
 ANSWER = Fix("other", "make sure that the server responds promptly and sends a Date header")
 
 

@@ -49,13 +49,13 @@ class StuckGuard(Value):
         same_group = [attempt for attempt in in_group(scene, stuck) if attempt not in same_kind]
         related = [*same_kind, *same_group]
         if not related:
-            reason = f"not applicable: no stuck fault has the same kind or workload as this one: {_describe(stuck)}"
+            reason = f"not applicable: only other fault kinds on other workloads are stuck; {_describe(stuck)}"
             return Verdict(self.name, allowed=True, reason=reason)
         return self._denied(_describe(related), related[0], final=False)
 
     def _denied(self, reason: str, first: Attempt, *, final: bool) -> Verdict:
         close = simian("revert {} --force --reason TEXT", first.run)
-        fix = Fix("command", "repair the target manually, then close the run", value=close)
+        fix = Fix("command", "repair the target manually, then close the fault in the ledger", value=close)
         return Verdict(
             self.name, allowed=False, reason=reason, final=final, fix=fix, key="safety.max_stuck" if final else ""
         )

@@ -20,7 +20,7 @@ LISTED = 10
 """The maximum number of pods listed in a denial message. The rest appear as a count."""
 
 TEMPLATE = "PodTemplate"
-"""The ``kind`` that identifies a workload's pod template in ``Target.levels``. That entry holds the pod labels."""
+"""A workload's pod labels are stored in ``Target.levels``, in the entry with this ``kind``."""
 
 CHOOSE_ANOTHER = Fix("other", "choose another target: if this one is down, the API server may reject every change")
 UNREADABLE = Fix("other", "make sure that the agent can look up the Services behind webhooks and aggregated APIs")

@@ -57,14 +57,12 @@ def fires_on(schedule: Schedule, day: date, zone: ZoneInfo, seed: str) -> Iterat
 class IntervalSchedule(Value):
     """A schedule that runs a monkey at a fixed interval, such as ``every: 2h``.
 
-    Runs are ``period`` apart in elapsed time, starting at local midnight each day. A period of several days is counted
-    from a fixed Monday (``FIRST_DAY``).
+    The schedule restarts at local midnight each day, and measures ``period`` in elapsed time rather than clock time.
+    The day's last interval can therefore be cut short, for example when daylight saving time ends. A run is skipped if
+    less than half a period remains before midnight.
 
-    If the period is a whole number of days and midnight is outside the ``between`` window, the monkey runs when that
-    window opens.
-
-    The last run of a day is skipped if it falls less than half a period before midnight. This can happen when the
-    period does not divide the day evenly, or when the day has 25 hours.
+    If ``period`` is one or more days, the monkey runs at midnight. If the ``between`` window excludes midnight, the
+    monkey runs when the window opens instead. Days are counted from ``FIRST_DAY``, which is a Monday.
     """
 
     period: timedelta

@@ -27,7 +27,7 @@ from simian_army.scheduler.local_time import DAY
 from simian_army.scheduler.working_days import WorkingWeek
 
 GUARD = "pace"
-"""The guard name that is recorded in the ledger when a group is skipped because it is not due for a fault."""
+"""When a group is skipped because it is not due for a fault, the ledger records a denial under this guard name."""
 SAMPLE_DAYS = 2520
 """The number of days sampled to find how often a monkey runs.
 
@@ -160,7 +160,7 @@ class Pacing(Value):
 
 
 class FiringDays(Value):
-    """The days on which a monkey runs during a sample period, used to calculate the daily probability of a fault.
+    """The pattern of days on which a monkey runs. The daily probability of a fault is calculated from this pattern.
 
     For example, ``days=7, fires=(0, 2)`` means that the monkey runs on the first and third of seven days. If the fault
     rate is given in working days, only working days are counted.

@@ -31,10 +31,10 @@ A backward clock jump larger than this also causes all runs to be rescheduled.
 SOON = timedelta(seconds=6)
 """How far in advance the scheduler calls ``Callbacks.soon``, which lets the agent prepare for a run."""
 PAUSE = timedelta(seconds=0.3)
-"""The minimum delay between scheduling a run and preparing for it (see ``SOON``).
+"""The minimum time to wait after a monkey's run starts before preparing for its next run.
 
-A monkey's next run is scheduled just as its current run starts. When runs are only seconds apart, this delay keeps the
-preparation for the next run from slowing down the current one.
+The agent normally prepares a few seconds ahead (see ``SOON``). If runs are only seconds apart, that work would begin
+just as the previous run starts, and slow it down.
 """
 EARLY = timedelta(milliseconds=50)  # how early a job may start and still count as due
 HEARTBEAT_INTERVAL = 1.0  # seconds

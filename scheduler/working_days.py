@@ -173,9 +173,9 @@ class WorkingWeek(Value):
         return to_latest(day, clock, self.zone) if day else None
 
     def look_back(self, now: datetime, gap: Gap) -> datetime:
-        """Return a cut-off time for finding the faults whose cooldown (``gap``) may not have expired by ``now``.
+        """Return the earliest time to include when searching past faults for a cooldown check.
 
-        Faults that started before the returned time can be ignored.
+        ``gap`` is the length of the cooldown. Any fault that started before the returned time is too old to matter.
         """
         if isinstance(gap, timedelta):
             return now - gap

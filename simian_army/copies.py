@@ -1,8 +1,8 @@
-"""Remove the copies of a fault's mark that the Deployment controller propagates to ReplicaSets.
+"""Remove leftover copies of a fault's mark from a Deployment's ReplicaSets.
 
-A mark is the signed annotation that an active fault leaves on its target. A copy on a ReplicaSet is ignored, because
-the signature is valid only for the original object. However, `kubectl rollout undo` would write the copy back to the
-Deployment, so reverting a fault on a Deployment calls ``remove_replicaset_marks``.
+A mark is the signed annotation that an active fault leaves on its target. Kubernetes copies a Deployment's annotations
+to its ReplicaSets. The copies are ignored there, because the signature is valid only on the Deployment. But
+`kubectl rollout undo` would copy the mark back, so we remove the copies when we revert the fault.
 """
 
 from __future__ import annotations

@@ -26,8 +26,8 @@ NAMED = 4
 class Changes(Value):
     """The changes that kustomize would make to the manifests. They can be checked only in kustomize's output.
 
-    ``patches`` holds the paths of the patch files to skip. ``sentence`` is a message that gives the user the command to
-    render and check the manifests.
+    - ``patches``: the paths of the patch files. These are not complete manifests, so the check skips them.
+    - ``sentence``: a message that explains how to run kustomize and check its output.
     """
 
     patches: frozenset[str] = frozenset()

@@ -44,8 +44,8 @@ def check_balancer_zones(target: Target) -> Problem | None:
     if not balancer or not without:
         return None
     return Problem(
-        f"the group's load balancer is not enabled in {', '.join(without)}, so instances there receive no traffic; add "
-        "a subnet for each missing zone (set-subnets replaces the list, so include the existing subnets)",
+        f"instances in {', '.join(without)} receive no traffic, because the group's load balancer is not enabled "
+        "there; add a subnet for each missing zone. List the existing subnets too, or set-subnets will remove them",
         aws(
             "elbv2 set-subnets --load-balancer-arn ARN --subnets EXISTING_SUBNETS NEW_SUBNET --region {}",
             _region(target),

@@ -42,8 +42,8 @@ def check_zonal_shift(target: Target) -> Problem | None:
     if not has_opted_in or len(_listed(target, "AvailabilityZones")) < 2 or target.facts.get(_ENABLED):
         return None
     return Problem(
-        "zonal shift is not enabled, so zone-shift faults are denied "
-        "and the group cannot move out of an impaired zone; enable zonal shift for the group",
+        "zonal shift is not enabled, so you cannot shift this Auto Scaling group away from an impaired zone or run "
+        "zone-shift faults on it; enable zonal shift for the group",
         aws(ENABLE_GROUP_SHIFT, target.scope.partition("/")[2], target.name),
     )
 

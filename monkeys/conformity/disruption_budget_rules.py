@@ -75,9 +75,9 @@ def _several_budgets(target: Target, budgets: Sequence[BudgetStatus]) -> Problem
     own = all(0 < (budget.expected_pods or 0) <= replicas for budget in others)
     names = [budget.name for budget in others]
     return Problem(
-        f"the PodDisruptionBudgets {' and '.join(budget.name for budget in budgets)} select the same pods, so these "
-        "pods cannot be evicted and node drains never complete; delete all but one of the "
-        "budgets, or change spec.selector to exclude these pods",
+        f"the PodDisruptionBudgets {' and '.join(budget.name for budget in budgets)} select the same pods. Kubernetes "
+        "cannot evict a pod that has more than one budget, so node drains never complete; keep only one budget, "
+        "or change spec.selector so that the budgets do not overlap",
         kubectl("delete poddisruptionbudget {} -n {}", names, target.scope) if own else "",
     )
 

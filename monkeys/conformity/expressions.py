@@ -139,7 +139,7 @@ def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
         if called[0] in family:
             return (
                 f"{called[0]} does not accept these arguments",
-                "check the argument types; to compare more than two numbers, use a list",
+                "check the argument types; to compare more than two numbers, pass them as one list",
             )
         return f"unknown function {called[0]}", f"available: {', '.join(family)}"
     if name in NAMES and text.startswith("(", start + len(name)):

@@ -85,11 +85,13 @@ def _check_one(target: Target, place: str) -> Problem | None:
 
 
 def _check_loss(target: Target, place: str) -> Problem | None:
-    """Report a workload that would have too few ready pods if the node or zone with the most pods failed.
+    """Check that a workload would have enough ready pods after losing the node or zone that hosts the most pods.
 
-    At least ``safety.quorum.keep`` pods must remain. If the pods are spread unevenly, the minimums of the workload's
-    PodDisruptionBudget and autoscaler must be met too. For evenly spread pods, those minimums would cause false
-    positives: a budget may exist only to pace evictions, and an autoscaler at its minimum never has spare pods.
+    At least ``safety.quorum.keep`` pods must remain. If the pods are spread unevenly, enough must also remain to
+    satisfy the workload's PodDisruptionBudget and its autoscaler's minimum.
+
+    Evenly spread workloads are exempt from that second check, to avoid false positives. A PodDisruptionBudget may exist
+    only to slow down evictions, and a workload that is scaled down to its minimum never has pods to spare.
     """
     spread, limits = _spread(target.facts, place), limits_of(target.facts)
     if spread is None or limits is None:

@@ -53,9 +53,11 @@ def least_pods(target: Target) -> int | None:
 def more_pods(target: Target, count: int) -> Problem:
     """Return the advice and the command for scaling a workload to ``count`` pods.
 
-    A command is offered only if the workload's autoscaler allows ``count`` pods or, without an autoscaler, if it is a
-    Deployment with several replicas. Any other workload might be a singleton, such as a database, that an extra pod
-    could damage.
+    The command is left out in two cases:
+
+    - The workload's autoscaler does not allow ``count`` pods, or may be meant to scale to zero.
+    - The workload has no autoscaler and is not a multi-replica Deployment. A second pod could damage a workload that
+      must run alone, such as a database.
     """
     scalers = autoscalers_of(target.facts) or []
     if scalers:

@@ -50,8 +50,8 @@ class Rule(Value):
     - ``kinds``, ``platform``: the targets that the rule applies to.
     - ``facts``: the keys that the rule reads from ``Target.facts``.
     - ``unless``: rules whose remedy also fixes this problem. If one of them is reported, this rule is not.
-    - ``survives``: the loss (``pod``, ``node`` or ``zone``) that a compliant workload should survive. For workloads
-      that opted in to faults, a finding reports whether they have actually survived that loss (see proofs.py).
+    - ``survives``: what a compliant workload can afford to lose: a ``pod``, ``node`` or ``zone``. If the workload has
+      opted in to faults, a finding reports whether it has survived such a loss in practice (see proofs.py).
     - ``for_kind``: makes the rule optional. The rule is checked only if faults are configured for this kind of target,
       or if the rule is selected by name.
     """

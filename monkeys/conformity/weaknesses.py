@@ -1,6 +1,6 @@
-"""Apply exemptions to the weaknesses that resilience tests detect.
+"""Let users exempt a workload from a weakness that a resilience test found.
 
-Each weakness is treated as a conformity finding, so exemptions work the same way as they do for conformity rules.
+These exemptions work like those for conformity rules, because each weakness is treated as a conformity finding.
 """
 
 from __future__ import annotations

@@ -164,15 +164,15 @@ class HaltReader(Struct):
         place = ", ".join(sorted(scopes)) if source.platform else ""
         advice = "restore read access so that Simian Army can check whether a halt is set"
         if not isinstance(source, BrokenSource):  # a placeholder has no command that could be run
-            advice += f". If there is a halt that is no longer needed, lift it with `{source.command(place)}`"
+            advice += f". If one is set and you no longer need it, lift it with `{source.command(place)}`"
         return Halt("nobody", reason, self.clock.now(), source.name, place, advice, doubt=True)
 
 
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
-    """Return the scopes (namespaces) to check for halts in one source, such as a file or namespace annotations.
+    """Return the namespaces to check for halts when reading this source.
 
-    A fleet-wide source is always relevant, so the result is ``FLEET``. For a per-namespace source, the result is
-    ``scopes`` if the source belongs to ``platform``, and empty otherwise.
+    A source that halts the whole fleet, such as the halt file, is always read, so return ``FLEET``. For any other
+    source, return ``scopes``, or an empty set if the source belongs to a different platform.
     """
     if not state.source.platform:
         return FLEET
@@ -186,7 +186,8 @@ def _halts_in(reading: SourceReading, scopes: frozenset[str]) -> list[Halt]:
 def _summarize(halts: Sequence[Halt], unknown: Sequence[Halt]) -> HaltState:
     """Combine the halts from all sources into one ``HaltState``.
 
-    An unreadable source counts as a halt, and is listed in ``unknown``. An actual fleet-wide halt takes precedence.
+    ``unknown`` has an entry for each source that could not be read. Such a source halts the whole fleet, but is
+    reported as the cause only if ``halts`` has no fleet-wide halt.
     """
     fleet = [halt for halt in halts if not halt.scope]
     first = next(iter([*fleet, *unknown]), None)

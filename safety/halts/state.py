@@ -1,4 +1,4 @@
-"""Cache the halts read from one source, such as a file, along with any read error and any read in progress."""
+"""Track the state of one halt source, such as a file: its last known halts, any error, and any read in progress."""
 
 from __future__ import annotations
 

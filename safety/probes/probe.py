@@ -77,7 +77,7 @@ def filled(where: str, queries: tuple[Query, ...], target: Target) -> tuple[str,
     known = values(target)
     missing = sorted({name for query in queries for name in query.names} - set(known))
     if missing:
-        advice = "remove that placeholder, or restrict the probe to monkeys whose targets have a value for it"
+        advice = "remove it from the query, or use this probe only with monkeys whose targets have that value"
         words = f"{where}: {target} has no value for ${missing[0]}; {advice}"
         return ProbeResult(fine=False, words=words, doubt=True)
     try:

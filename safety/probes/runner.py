@@ -88,7 +88,7 @@ class ProbeRunner(Struct):
             self._waiting.clear()
 
     def _fresh(self, request: ProbeRequest) -> ProbeResult | PendingProbe:
-        """Return the cached result, or a probe in progress if there is no result from the last ``FRESH`` seconds."""
+        """Return the cached result if it is at most ``FRESH`` seconds old. Otherwise, return a pending probe."""
         now = self.clock.monotonic()
         with self._lock:
             cached = self._results.get(request.key)

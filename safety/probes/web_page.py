@@ -13,8 +13,10 @@ from simian_army.safety.probes.probe import Limit, ProbeRequest, ProbeResult
 
 
 class WebPageProbe(Value):
-    """An HTTP probe that passes if the status code is in ``statuses`` and the body includes the text ``contains``.
+    """An HTTP probe that checks a page's status code and body.
 
+    - ``statuses``: the accepted status codes.
+    - ``contains``: text that must appear in the body.
     - ``within``: the maximum time for the complete response, in milliseconds. If None, only the timeout applies.
     - ``silence_is_bad``: if true, the probe fails when the server does not respond. If false, the result is
       inconclusive, since the URL may be wrong.

@@ -214,7 +214,7 @@ def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: Zone
 def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
     """Return whether all conditions are true.
 
-    If a condition raises CalendarError, return False if any other condition is false, and re-raise the error otherwise.
+    One false condition decides the result, so a CalendarError is re-raised only if no condition is false.
     """
     return not _any_is(conditions, value=False)
 

@@ -95,10 +95,10 @@ class CalendarEvents(Value):
         return max(moment, spans[before - 1][1]) if before else moment
 
     def ending_early(self, moment: datetime, zone: ZoneInfo) -> Event | None:
-        """Return the first current or upcoming event that ends just before a quarter hour, such as 13:59 or 23:59.
+        """Return the first current or upcoming event that seems to end a minute too early, such as at 13:59 or 23:59.
 
-        End times are exclusive, so such an event probably leaves an unintended one-minute gap in the blackout. An event
-        that is immediately followed by another is ignored, because it leaves no gap.
+        End times are exclusive, so a blackout that ends at 23:59 does not cover the last minute of the day. An end time
+        is suspect if it is up to one minute before :00, :15, :30 or :45, unless another event follows immediately.
         """
         for event in self._coming(moment, zone):
             rest = -timedelta(minutes=event.end.minute, seconds=event.end.second) % QUARTER
@@ -200,7 +200,8 @@ def _check(calendar: Any, now: datetime) -> None:
             _check_rule(rule, event["DTSTART"].dt)
     if sum(_count_repetitions(event, now) for event in events) > MAX_REPETITIONS:
         raise ValueError(
-            "recurring events have too many occurrences: use a later DTSTART, or repeat them no more than once a day"
+            "recurring events have too many occurrences: "
+            "move their start dates (DTSTART) closer to today, or make them repeat at most once a day"
         )
 
 
@@ -265,7 +266,7 @@ def _check_zone(name: str, value: Any) -> None:
 
 
 def _count_repetitions(event: Any, now: datetime) -> int:
-    """Estimate the maximum number of times that the event can recur by the end of the current year."""
+    """Return a rough upper bound on how many times the event recurs up to the end of this year."""
     return sum(_count_steps(rule, event["DTSTART"].dt, now) for rule in _as_list(event.get("RRULE")))
 
 

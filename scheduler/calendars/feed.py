@@ -205,7 +205,7 @@ class Fetch(Struct):
 
     @property
     def blocks_others_for(self) -> float:
-        """The minimum time between the start of this fetch (``started``) and the start of the next one, in seconds."""
+        """How many seconds after ``started`` the next fetch may begin."""
         if not self.done.is_set():
             return HUNG_AFTER
         return RETRY_DELAY if self.error else 0.0

@@ -53,10 +53,10 @@ def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Ma
 def _with_schedules(
     section: sections.Aws, reach: Reach, actions: set[str]
 ) -> tuple[list[Statement], dict[str, list[Statement]]]:
-    """Return two sets of IAM statements: the agent's, which allow ``actions``, and the EventBridge Scheduler role's.
+    """Return the IAM statements for the agent and for the EventBridge Scheduler role, as a pair.
 
-    EventBridge Scheduler is a safety net that starts a stopped instance again if the agent does not. The second set is
-    empty if the Scheduler is not used.
+    The agent needs to perform ``actions``. The Scheduler needs to restart stopped instances in case the agent fails to.
+    If the Scheduler is not used, the second item is empty.
     """
     if not section.scheduler_role or _PASS_ROLE not in actions:
         return reach.statements({action for action in actions if not action.startswith(SCHEDULING)}), {}

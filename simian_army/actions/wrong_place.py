@@ -1,4 +1,4 @@
-"""Report active faults in a cluster, account or server other than the one this process is connected to."""
+"""Report faults that this process cannot revert because they are in another cluster, account or server."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Run monkeys with ``schedule: {after: rollout}`` once a workload has settled on a new revision.
 
-A monkey tests each revision at most once. Returning to an earlier revision therefore triggers a run only if that
-revision was replaced before the monkey could test it. A revision created by an injected fault never triggers a run.
+A monkey tests each revision at most once, so rolling back to a revision that it has tested does not start a new run.
+Revisions caused by our own faults are ignored.
 """
 
 from __future__ import annotations
@@ -29,10 +29,13 @@ if TYPE_CHECKING:
     from simian_army.agent.agent import Agent
 
 MAX_AGE = 5.0
-"""How long the list of workload revisions is cached, in seconds. The ``immune`` package uses the same cache."""
+"""How long the list of workload revisions is cached, in seconds. All tasks that watch rollouts share the cache."""
 
 CONTROLLER_DELAY = timedelta(minutes=1)
-"""A workload revision created within this time after a fault starts or ends is assumed to be caused by the fault."""
+"""How long a controller may take to create a new revision after a fault changes or restores a workload.
+
+A revision that appears during this time is attributed to the fault, and is not treated as a new release.
+"""
 
 LONGEST_ROLLOUT = timedelta(hours=1)
 """The longest time that a rollout is assumed to take.
@@ -48,8 +51,8 @@ class AfterRollouts(Struct):
     - ``schedules``: the ``after: rollout`` schedules, by monkey name.
     - ``zone``: the time zone of those schedules.
     - ``_rolling``: the uids of the workloads that are still rolling out.
-    - ``_awaited``: the runs that cannot start yet. A run waits until its workload has been stable for the schedule's
-      ``rest`` period, and the time is within the schedule's ``between`` window.
+    - ``_awaited``: the runs that cannot start yet. The workload must first be stable for the schedule's ``rest``
+      period. Even then, a run starts only within the schedule's ``between`` window.
     """
 
     agent: Agent
@@ -66,7 +69,7 @@ class AfterRollouts(Struct):
         return self.agent.context
 
     def run_once(self) -> None:
-        """Detect new rollouts, and start any post-rollout monkey runs that are due.
+        """Detect new rollouts, and run any monkeys that are due now that a rollout has finished.
 
         Raises:
             LedgerError, PlatformError: the ledger or the workloads could not be read; the next round tries again.

@@ -54,13 +54,13 @@ The allowed delay is also capped at half of the monkey's notice period (``announ
 """
 
 COUNTED = timedelta(hours=1)
-"""To predict a run's targets, the announcer also simulates the runs scheduled up to this long before it.
+"""How much of the schedule before a run is simulated to predict that run's targets.
 
-Earlier runs affect the choice of targets, but simulating all of them would be slow for monkeys that run frequently.
+A run's targets depend on the runs before it, but simulating all of those would be slow for monkeys that run frequently.
 """
 
 BEGUN = frozenset({Phase.SKIPPED, Phase.FIRED})
-"""A run with an event in one of these phases needs no announcement, because it has already started or been skipped."""
+"""The ledger events that show that a run has already started or been skipped, and so needs no announcement."""
 
 NAMED = 3
 """The maximum number of workloads that a message lists."""
@@ -122,7 +122,8 @@ class Announcer(Struct):
             return True
         if at - now < length - min(MAX_DELAY, length / 2):
             reason = self._problems.pop(
-                (name, at), f"no agent was available to send the notification {span(length)} before the run"
+                (name, at),
+                f"the notification was due {span(length)} before the run, but no agent was available to send it",
             )
             self._drop(run, f"the targets' owners could not be notified in time: {reason}")
             return True
@@ -221,16 +222,18 @@ class AudienceGuard(Value):
             if not self.audience.hears(Phase.ANNOUNCED, owners):
                 whose = f"the owner {', '.join(owners)}" if owners else "targets without an owner"
                 fix = Fix("setting", f"add an entry to `notices` for {whose}", "notices")
-                reason = f"no one would be notified: no entry in `notices` covers the `announced` event for {whose}"
+                reason = f"no one would be notified: `notices` has no entry that sends `announced` events for {whose}"
                 return Verdict(self.name, allowed=False, reason=reason, fix=fix)
         return Verdict(self.name, allowed=True, reason="the target's owners would be notified")
 
 
 class FaultsByOwner(NamedTuple):
-    """The contents of one announcement: the upcoming faults and affected targets for one set of owners.
+    """The upcoming faults to announce to an owner, or to several owners who share the same targets.
 
-    - ``faults``: one fault for each combination of fault kind and group (workload).
-    - ``harmed``: one affected target per group, keyed by the group's name, or by the target's ID if it has no group.
+    Duplicates are removed, so that a workload is not listed once for each of its pods:
+
+    - ``faults``: one fault of each kind per workload.
+    - ``harmed``: one affected target per workload, keyed by workload name. A standalone target is keyed by its ID.
     """
 
     faults: dict[AnnouncedFault, Fault]

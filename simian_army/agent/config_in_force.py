@@ -33,7 +33,7 @@ RECENT = timedelta(seconds=30)
 
 
 class FleetAccess(Value):
-    """The objects that a process needs to find the fleet's leader and to record its own settings in the ledger.
+    """Dependencies for finding the fleet's leader and for recording this process's settings in the ledger.
 
     ``settings`` come from the process's own configuration. ``spool`` buffers events while the ledger is unreachable.
     """
@@ -77,7 +77,7 @@ class ConfigInForce(Value):
     - ``file``: the configuration's path on the agent's machine.
     - ``since``: when the agent loaded the configuration.
     - ``dry_run``: True if the agent is in dry-run mode.
-    - ``by_command``: True if the leader is a command such as `simian once`, not an agent.
+    - ``by_command``: True if a command such as `simian once` is running in place of an agent.
     - ``is_this_file``: True if all values in the two configurations are the same.
     - ``different``: the keys whose values differ. Only keys that affect fault injection are compared.
     - ``refused``: why the agent rejected a newer version of its file; empty if it uses the latest version.

@@ -98,10 +98,10 @@ def _run_id(request: AuditEvent) -> str:
 class RequestReader(Struct):
     """Polls the ledger for requests from CLI commands, and passes each one to its handler.
 
-    - ``begin_other``: called for every request except a revert or a force-close. In an agent, it starts the requested
-      run. In any other process, it raises an error.
-    - ``start``: the function that runs the handler for a revert or a force-close. It may do so in another thread,
-      because these requests can be slow.
+    - ``start``: runs the handler for requests from `simian revert`, with or without `--force`. These can be slow, so it
+      may use another thread.
+    - ``begin_other``: handles all other requests. In an agent, it starts the requested run. In any other process, it
+      raises an error.
     - ``_last``: the number of the last ledger row that was read.
     """
 

@@ -73,8 +73,8 @@ class Revision(Value):
     - ``rolls_out``: True if some of the workload's pods do not run this revision yet, or the rollout has failed.
     - ``rests``: True if all pods run this revision and are available. While a pod is being replaced outside a rollout,
       both ``rests`` and ``rolls_out`` are False.
-    - ``is_ahead``: True if the pod template may be newer than the revision, because the workload is paused or is
-      stopping its old pods, or because its controller has not caught up.
+    - ``is_ahead``: True if the pod template may have changes that are not in this revision yet. This can happen while
+      the workload is paused, while its old pods are stopping, or before its controller has seen the latest spec.
 
     These fields apply only to an Argo Rollout:
 

@@ -47,7 +47,7 @@ class SingleFaultMonkey(Value):
 
     @property
     def needs(self) -> Needs:
-        """The wrapped monkey's requirements, with ``kind`` as the only fault that it injects."""
+        """The wrapped monkey's requirements, with the list of faults reduced to just ``kind``."""
         return replace(self.monkey.needs, faults=(self.kind,))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:
@@ -55,9 +55,9 @@ class SingleFaultMonkey(Value):
         return self.monkey.want(candidates, rng)
 
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
-        """Return how often the wrapped monkey should target the workload whose pods or instances are ``members``.
+        """Return how often a workload should receive faults, given its pods or instances (``members``).
 
-        The result is a rate, a message that explains why the workload is skipped, or None if no rate is configured.
+        Return None if no rate is configured. If the workload should be skipped, return the reason as a string.
         """
         return group_pace_of(self.monkey)(members)
 

@@ -56,7 +56,7 @@ class Context(Value):
 
     @property
     def key(self) -> bytes:
-        """The secret key that signs the fleet's ledger, its watchdog records, and the marks on its faults' targets."""
+        """The fleet's secret key, used to sign the ledger, watchdog records, and fault annotations and tags."""
         return fleet_key(self.loaded)
 
     @property

@@ -58,11 +58,11 @@ _new_scene = constructor(Scene)
 
 
 def read_coverage(fleet: Fleet) -> Coverage:
-    """Return the coverage table, which shows the status of each test and fault for each workload.
+    """Build the coverage table, which has a row for each workload and a column for each test or fault kind.
 
-    On Kubernetes, the table lists all workloads in the configured namespaces. On other platforms, it lists the groups
-    in which the monkeys find targets. Namespaces, regions and platforms that cannot be read are reported in
-    ``Coverage.gaps``.
+    On Kubernetes, every workload in the configured namespaces gets a row. On other platforms, a group (such as an Auto
+    Scaling group) gets a row only if a monkey finds targets in it. ``Coverage.gaps`` lists any namespaces, regions and
+    platforms that could not be read.
 
     Raises:
         PlatformError: no platform could be read.

@@ -49,9 +49,9 @@ if TYPE_CHECKING:
 
 
 class GuardInputs(Value):
-    """The inputs for creating guards. The fault kinds, platforms and monkeys are keyed by name.
+    """Everything needed to build the guards.
 
-    ``blackouts`` and ``probes`` are guards that have already been built, because other components also need them.
+    The ``blackouts`` and ``probes`` guards are built in advance, because other components use them too.
     """
 
     settings: Settings

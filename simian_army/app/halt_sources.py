@@ -80,9 +80,10 @@ def _halt_port(loaded: LoadedConfig, platforms: Mapping[str, Platform]) -> HaltA
 
 
 def _connect_cluster_sources(loaded: LoadedConfig, clock: Clock, closing: ExitStack) -> list[HaltSource]:
-    """Connect to the cluster, and return the places in it where a halt (an emergency stop) can be set.
+    """Connect to the cluster, and return its halt sources: the places where a user can set an emergency stop.
 
-    The list is empty for an embedded (simulated) cluster, because that cluster runs inside another process.
+    Return an empty list for an embedded (simulated) cluster. It runs inside another process, so we cannot connect to
+    it.
     """
     kubernetes = loaded.settings.platforms.kubernetes
     if kubernetes is None or kubernetes.embedded:

@@ -30,10 +30,11 @@ from simian_army.safety.probes_guard import ProbesGuard
 def probes_and_judges(
     context: Context, connected: ConnectedPlatforms, kinds: FaultKinds, closing: ExitStack
 ) -> tuple[ProbesGuard, Mapping[str, Measure], Mapping[str, ComparisonSettings]]:
-    """Build the components that measure the targets' health.
+    """Build the components that measure the targets' health, and return three values.
 
-    Return the `probes` guard and two mappings, both keyed by monkey name: the steady-state monitors, and the ``judge``
-    settings for comparing metrics.
+    1. The `probes` guard.
+    2. Each monkey's steady-state monitor, keyed by monkey name.
+    3. Each monkey's settings for comparing metrics (its ``judge`` section), keyed by monkey name.
     """
     runner, factory = ProbeRunner(context.clock), ProbeFactory(SecretReader(context.loaded), context.clock, connected)
     closing.callback(runner.close)

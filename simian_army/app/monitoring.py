@@ -211,7 +211,7 @@ class ObservedTrigger:
     _running: bool = False
 
     def __call__(self, agent: Agent) -> Trigger:
-        """Create the real trigger, which schedules runs. Return this wrapper, which the agent starts and stops."""
+        """Create the agent's scheduler, and return this wrapper for the agent to use in its place."""
         self._trigger = self.make(agent)
         return self
 

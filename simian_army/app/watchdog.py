@@ -1,6 +1,7 @@
-"""Build the components that the agent uses to start the watchdog and record active faults.
+"""Set up the agent's side of the watchdog, the process that reverts faults if the agent dies.
 
-`watchdog_process.py` builds the watchdog itself, which uses these records to revert faults if the agent dies.
+The agent starts the watchdog and gives it a record of each active fault. The watchdog itself is built in
+`watchdog_process.py`.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
 
 FOLDER = "simian.records"
-"""The directory for the watchdog's records if the agent runs outside a cluster, relative to the config file."""
+"""Outside a cluster, the watchdog's records are stored in this directory, next to the configuration file."""
 
 
 def watchdog_client(

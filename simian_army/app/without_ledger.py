@@ -54,7 +54,10 @@ class LedgerlessContext(Value):
     tell: TellRevert
 
     def report_revert(self, reverted: RevertedFault, reason: str) -> str:
-        """Record a revert in the spool file during a ledger outage. Return an error message, or "" on success."""
+        """Record a revert while the ledger is down. The event waits in the spool file until the ledger is back.
+
+        Return an error message, or an empty string on success.
+        """
         fault, why = reverted.orphan.fault, Reason(Code.REQUESTED, reason)
         self.tell(reverted.orphan.run, fault, reverted.orphan.mark.deadline, why)
         if self.spool is None:

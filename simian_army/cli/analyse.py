@@ -1,4 +1,7 @@
-"""``simian analyse``: record why a run failed, which unblocks faults and releases for the affected workload."""
+"""``simian analyse``: record why a run failed.
+
+After a failure, new faults and releases are blocked for the affected workload. Recording the cause lifts that block.
+"""
 
 from __future__ import annotations
 

@@ -29,9 +29,9 @@ def copy(
 ) -> int:
     """Copy another ledger into the configured one, which must be empty.
 
-    First stop the agent, and set `ledger` to the new URL. The old ledger is not changed, an interrupted copy leaves the
-    new one empty, and the copy is verified. Exit code 1 means that the copy failed, or that the old ledger has been
-    tampered with. In the latter case, its events are still copied, unchanged.
+    First stop the agent, and set `ledger` to the new URL. This command verifies the copy and does not change the old
+    ledger. If you interrupt it, the new ledger stays empty. Exit code 1 means that the copy failed, or that the old
+    ledger has been tampered with. A ledger that has been tampered with is still copied as it is.
     """
     loaded = read_config(config)
     with open_earlier(loaded, source) as earlier, open_context(loaded) as context:
@@ -69,7 +69,7 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         output.say(line, "red")
     if problems:
         found = output.count(len(problems), "problem")
-        output.say(f"{events} copied unchanged; the copy inherited {found} from the old ledger", "bold")
+        output.say(f"{events} copied unchanged; the old ledger has {found}, so the copy does too", "bold")
         return
     output.say(f"{events} copied and verified", "bold")
     output.say(

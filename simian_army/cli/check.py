@@ -153,7 +153,10 @@ def _check_address(context: Context) -> Iterator[Evidence]:
 
 
 def _check_halts(loaded: LoadedConfig, context: Context) -> Iterator[Evidence]:
-    """Report any fleet-wide halts, and check that each place that stores them, such as the ledger, is readable."""
+    """Report whether fault injection is halted for the whole fleet.
+
+    A halt can be stored in several places, such as the ledger or a file. The check fails if one of them is unreadable.
+    """
     with open_halts(loaded, context) as halts:
         answers = [answer for answer in halts.survey() if not answer.source.platform]
     for answer in answers:
@@ -162,7 +165,7 @@ def _check_halts(loaded: LoadedConfig, context: Context) -> Iterator[Evidence]:
 
 
 def _check_earlier_ledgers(context: Context) -> Iterator[Evidence]:
-    """Report each previously used ledger whose events have not all been copied to the current ledger."""
+    """Report any earlier ledger that has events missing from the current one."""
     for forgotten in find_forgotten(context):
         detail = str(context.loaded.mistake("ledger", str(forgotten), forgotten.advice))
         yield Evidence(holds=not forgotten.in_force, detail=detail, facts={} if forgotten.in_force else {ASKED: True})

@@ -18,7 +18,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
     "Get started": {
         "demo": "Inject a few faults into a small simulated cluster.",
         "sandbox": "Try out the web console on a simulated cluster.",
-        "init": "Create a starter configuration file and a fleet key for signing.",
+        "init": "Create a starter configuration file and the fleet's signing key.",
         "check": "Check configuration, connections and permissions.",
         "rbac": "Print the Kubernetes permissions that this configuration needs.",
         "iam": "Print the AWS IAM policy that this configuration needs.",

@@ -95,7 +95,7 @@ def conform(
         ),
     ] = None,
     file: Annotated[
-        Path | None, typer.Option("-o", "--output", metavar="FILE", help="Write to this file: .json, .sarif or .xml.")
+        Path | None, typer.Option("-o", "--output", metavar="FILE", help="The output file (.json, .sarif or .xml).")
     ] = None,
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,

@@ -67,7 +67,7 @@ def gameday(
 
     Ctrl-C reverts all faults. If the game day is already running, this command only watches it, and Ctrl-C does not
     stop it. If it crashed, this command resumes it. Use `simian day` to control the game day from another terminal.
-    Without --json, a redirected stdout receives a Markdown report at the end, and progress goes to stderr.
+    If you redirect stdout without --json, a Markdown report is written there at the end, and progress goes to stderr.
     """
     options = DayOptions(from_step, restart, dry_run, _patience(patience))
     loaded = read_config(config)

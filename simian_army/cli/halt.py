@@ -30,8 +30,8 @@ def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json:
 
     The halt is recorded in the ledger or, if that is unavailable, in a file that the agent watches. If halt.namespace
     is set, the halt is also written to a ConfigMap, so that it reaches an in-cluster agent that has its own ledger.
-    Exit code 1 means that a fleet could not be halted, or that a fault cannot be reverted with this configuration
-    because it is in another cluster, account or server.
+    Exit code 1 means that a fleet could not be halted, or that a fault is active in another cluster, account or server.
+    Such a fault cannot be reverted with this configuration.
     """
     paths = as_paths(config)
     if is_several(paths):
@@ -74,7 +74,7 @@ def _halt(file: Path, reason: str, *, as_json: bool) -> FleetResult:
 
 
 def _set_halts(loaded: LoadedConfig, reason: str, *, look_for_agent: bool) -> tuple[Halted, ClusterHalt | None]:
-    """Write the halt to the ledger and to the cluster in parallel, so that neither write can delay the other."""
+    """Record the halt in both the ledger and the cluster. The writes run in parallel, so neither delays the other."""
     if not loaded.settings.halt.namespace:
         return halt_fleet(loaded, reason, look_for_agent=look_for_agent), None
     cluster = in_background(partial(halt_cluster_agent, loaded, reason))
@@ -95,8 +95,9 @@ def _result(loaded: LoadedConfig, halted: Halted, cluster: ClusterHalt | None) -
     if halted.event:
         return FleetResult(f"halted, but {halted.doubt}")
     return FleetResult(
-        f"{HALTED}. This applies only if your agent runs on this machine and uses {loaded.file.absolute()}. "
-        "Otherwise, run this command on the agent's machine, and pass the agent's configuration file with -c."
+        f"{HALTED}. However, the halt takes effect only if your agent runs on this machine and uses "
+        f"{loaded.file.absolute()}. Otherwise, run this command on the agent's machine, and pass the agent's "
+        "configuration file with -c."
     )
 
 

@@ -33,7 +33,7 @@ def health(
     config: ConfigFile = DEFAULT_CONFIG,
     ready: Annotated[bool, typer.Option("--ready", help="Check readiness as well as liveness.")] = False,
     beat: Annotated[
-        Path | None, typer.Option("--beat", metavar="FILE", help="Use this heartbeat file to check the watchdog.")
+        Path | None, typer.Option("--beat", metavar="FILE", help="Check the watchdog by reading its heartbeat file.")
     ] = None,
     as_json: AsJson = False,
 ) -> int:

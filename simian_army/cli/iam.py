@@ -31,7 +31,8 @@ def iam(
         typer.Option(
             "--for",
             metavar="NAME",
-            help="Whose policy to print: agent, role or scheduler-role. Defaults to the identity that injects faults.",
+            help="The IAM identity to print the policy for: `agent`, `role` or `scheduler-role`. "
+            "Defaults to `role` if `platforms.aws.role` is set, and to `agent` otherwise.",
         ),
     ] = "",
     fault: Annotated[

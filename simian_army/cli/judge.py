@@ -49,8 +49,8 @@ def judge(
         str,
         typer.Argument(
             metavar="NEW",
-            help="The new release: a metrics file, the value that replaces $members in --query (such as v2), "
-            "or the dimensions for --cloudwatch.",
+            help="The new release's metrics file. With --query, pass the value for $members instead, such as v2. "
+            "With --cloudwatch, pass the metric's dimensions.",
         ),
     ],
     unaffected: Annotated[
@@ -157,7 +157,7 @@ def judge(
     ] = None,
     good: Annotated[
         str | None,
-        typer.Option("--good", metavar="NAME", help="Make release NAME the new baseline, accepting its regressions."),
+        typer.Option("--good", metavar="NAME", help="Make release NAME the new baseline, even if it regressed."),
     ] = None,
     as_json: AsJson = False,
 ) -> int:

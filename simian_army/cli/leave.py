@@ -23,7 +23,9 @@ def leave(
     watchdog: Annotated[
         str, typer.Option("--watchdog", metavar="NAME", help="The watchdog's Deployment.")
     ] = "simian-army-watchdog",
-    seconds: Annotated[float, typer.Option("--seconds", min=1, help="Total time to wait, in seconds.")] = 240,
+    seconds: Annotated[
+        float, typer.Option("--seconds", min=1, help="Total seconds to wait for faults to end and pods to stop.")
+    ] = 240,
     reason: Reason = "the fleet is being uninstalled",
     as_json: AsJson = False,
 ) -> None:

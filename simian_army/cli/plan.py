@@ -40,9 +40,10 @@ from simian_army.engine.outcome import Candidates
 SHOWN = 10
 """The text output lists at most this many runs per monkey, and this many target groups."""
 GROUPS = 100
-"""The maximum number of workloads to check against the guards even though no planned run selects them.
+"""The maximum number of extra workloads to check against the guards.
 
-Knowing which of them would be denied improves the estimate of how often each workload is targeted.
+The plan also checks workloads that none of its runs selected. Knowing which of them the guards would deny improves the
+estimate of how often each workload is targeted.
 """
 LONGEST_REASON = 160
 """The maximum length of a denial reason, in characters. `simian why` prints the full text."""
@@ -159,7 +160,7 @@ def _print(upcoming: UpcomingRuns) -> None:
     if any(run.faults for run in upcoming.runs):
         output.say(
             "The actual targets may differ if pods are replaced before a run. "
-            "Runs marked (estimate) are less certain, for example because an earlier fault replaces pods."
+            "Runs marked (estimate) are harder to predict, for example because an earlier run will replace pods."
         )
     if not upcoming.is_complete:
         until = output.local(upcoming.until, upcoming.zone)

@@ -34,7 +34,7 @@ def rbac(
         str, typer.Option("--watchdog", metavar="NAME", help="The watchdog's service account.")
     ] = "simian-army-watchdog",
     leaver: Annotated[
-        str, typer.Option("--leaver", metavar="NAME", help="A service account to create for `simian leave`.")
+        str, typer.Option("--leaver", metavar="NAME", help="Also define a service account that can run `simian leave`.")
     ] = "",
     fault: Annotated[
         list[str] | None,

@@ -59,8 +59,8 @@ def revert(
         bool,
         typer.Option(
             "--force",
-            help="Close the run's stuck faults: record them as ended without reverting them, and print the changes "
-            "that remain. If none is stuck, close all of the run's active faults. Requires --reason.",
+            help="Record the run's stuck faults as ended without reverting them, and print the changes left in place. "
+            "If the run has no stuck faults, this applies to all of its active faults. Requires --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,
@@ -137,8 +137,8 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
         return FleetResult(f"{output.count(held, 'fault')} not reverted yet: see `{simian('status')}`", 1)
     if unreadable:
         return FleetResult(
-            "all faults recorded in the ledger are reverted, but faults missing from it may still be active; "
-            "fix the reported errors and retry",
+            "all faults in the ledger have been reverted, but the search for unrecorded faults was incomplete, so "
+            "some may still be active; fix the reported errors and retry",
             1,
         )
     faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none were active"

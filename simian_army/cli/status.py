@@ -320,7 +320,7 @@ def _print_watchdog_errors(faults: Sequence[KnownFault]) -> None:
     """Print why the watchdog cannot revert these faults, with a repair command unless one was already printed."""
     for fault in faults[:MOST_OVERDUE]:
         error = one_line(fault.watchdog_error, 500)
-        section("overdue", [f"{fault.kind} on {fault.place}: the watchdog could not revert it: {error}"], "red")
+        section("overdue", [f"the watchdog could not revert {fault.kind} on {fault.place}: {error}"], "red")
         if fault.phase != Phase.STUCK:
             _print_repair(*fault.repair(fault.failure))
     if len(faults) > MOST_OVERDUE:
@@ -338,7 +338,7 @@ def _stuck_faults(context: Context) -> Iterator[tuple[AuditEvent, RevertFailure]
 
 
 def _print_stuck(intent: AuditEvent, failure: RevertFailure, indent: int) -> None:
-    """Print a fault whose revert failed, with commands to undo the fault manually or close it without reverting."""
+    """Print a fault that could not be reverted, with commands for undoing it manually or giving up on the revert."""
     data, margin = IntentData.of(intent), " " * indent
     output.say(f"{'left':<{indent}}{data.fault} on {target_name(intent)}: {failure.reason}", "red", hang=indent + 2)
     if data.platform == "kubernetes":

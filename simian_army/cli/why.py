@@ -270,9 +270,9 @@ class _Printer(Value):
         _print_changes(advice(answer, self.commands).changes, 2)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], denying: Sequence[str], approved: str) -> None:
-        """Print one line for a series of upcoming runs that would all allow the fault, or all deny it.
+        """Print whether the fault would be allowed in these upcoming runs, which all have the same result.
 
-        Below that line, explain any denials that will apply in those runs but do not apply now.
+        If a guard allows the fault now but would deny it then, also print that guard's reason.
         """
         times = ", ".join(output.local(run.at, self.zone) for run in runs)
         result = f"denied by {', '.join(denying)}" if denying else f"allowed{approved}"

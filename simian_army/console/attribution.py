@@ -52,7 +52,8 @@ class Asked(Value):
     def groups(self) -> set[str]:
         """The workloads that the targets belong to.
 
-        Nodes are left out. Otherwise, a search for one node would match every node in its pool.
+        Nodes are left out because a node's group is its node pool. A search for one node should not match the whole
+        pool.
         """
         return {target.group for target in self.targets if target.kind != "node"} - {""}
 
@@ -88,11 +89,12 @@ class Asked(Value):
 class PastFault(Value):
     """A fault from the ledger, with the period in which it had an effect.
 
-    - ``way``: how the fault affected the targets that the user searched for (see ``Asked.way_of``).
+    - ``way``: whether the fault affected the user's targets "directly" or "indirectly"; empty if it did not.
     - ``until``: when the effect ended, or None while the fault is active.
     - ``is_certain``: the injection was confirmed.
     - ``has_lasting_harm``: the fault caused a failure or was force-closed, and no recovery has been observed.
-    - ``may_have_lasted``: the watchdog reverted the fault, but may have done so only after the queried time.
+    - ``may_have_lasted``: the fault may still have been active at the time that the user asked about, because it is
+      unclear when the watchdog reverted it.
     """
 
     intent: AuditEvent

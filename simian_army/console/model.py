@@ -72,9 +72,10 @@ class Visit(Value):
 
     @property
     def context(self) -> Context:
-        """A copy of the console's context, in which new events are attributed to the user who pressed the button.
+        """A copy of the console's context that records the current user as the author of new events.
 
-        Faults and game days need their own leader lease and event listeners, so run them with `open_context` instead.
+        Do not use it to run faults or game days. They need their own leader lease and event listeners, so use
+        `open_context` for them.
         """
         context = self.console.context
         return replace(context, event_factory=replace(context.event_factory, actor=self.actor))

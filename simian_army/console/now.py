@@ -78,7 +78,7 @@ class OpenRun(Value):
 class Task(Value):
     """An item that needs attention, with suggested commands.
 
-    ``workloads`` lists the workloads that receive no new faults until ``run`` has been analysed.
+    If the item is a failed run, ``workloads`` lists the workloads that get no new faults until the failure is analysed.
     """
 
     text: str
@@ -135,8 +135,8 @@ def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> A
 def _with_halts(line: Answer, around: FleetState) -> Answer:
     """Update the page's status headline to show whether the fleet or any namespaces are halted.
 
-    The headline of a halted fleet is never green. If the headline reports an active fault or an unknown state, that
-    warning stays first and the halt is appended.
+    If the fleet is halted, "Halted." replaces a green headline. Any other headline, such as a warning about an active
+    fault, stays in place and is followed by a sentence about the halt.
     """
     if halt := around.fleet_halt:
         halted = sentence(f"the fleet was {halt}")

@@ -44,7 +44,10 @@ class Pages(Value):
         return self._layout(view.title, view=view, content=self.content(view, query), answer=None)
 
     def answer(self, answer: Answer) -> str:
-        """Render the result of a button press as a minimal page. JavaScript copies the result into the current page."""
+        """Render the response to a button click.
+
+        The response is a minimal HTML page. The browser's script extracts the result and shows it without a reload.
+        """
         return self._layout(answer.word, view=None, content="", answer=answer)
 
     def _layout(self, title: str, **values: object) -> str:

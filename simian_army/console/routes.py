@@ -75,8 +75,8 @@ async def _stream(pages: Pages, view: View, request: Request) -> Response:
 async def _changes(pages: Pages, view: View, query: Mapping[str, str]) -> AsyncIterator[str]:
     """Poll a view and yield server-sent events: the new HTML if the view changed, or an empty keep-alive if not.
 
-    The first event includes the CSRF token, so that a page's buttons still work after the console restarts. It also
-    names the fleet, because another fleet's console may have taken over the address.
+    The console may have restarted since the page was loaded. So the first event includes the current CSRF token, which
+    the page's buttons need. It also includes the fleet's name, in case this address now serves a different fleet.
     """
     shown, first = "", {"token": pages.token, "fleet": pages.console.context.loaded.settings.fleet}
     while True:

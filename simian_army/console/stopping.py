@@ -129,8 +129,8 @@ def _stop_everything(visit: Visit) -> Answer:
 def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
     """Revert a run's faults, or all faults if ``run`` is empty.
 
-    If this revert follows a halt, ``halt`` is that event's row number in the ledger. The result then also includes the
-    faults that the agent has reverted since the halt.
+    After a halt, the agent may already have reverted some faults. To include those in the result, set ``halt`` to the
+    halt's row number in the ledger.
     """
     reason = visit.values.get("reason", "")
     try:

@@ -226,8 +226,8 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
                 None,
                 error=str(error),
                 unknown_name=(
-                    f"no fault was found on {name} around that time, but the console cannot confirm that this target "
-                    "exists."
+                    f"no fault was found on {name} around that time. Check the name, because the console could not "
+                    "look it up on the platform."
                 ),
             )
 

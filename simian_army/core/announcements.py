@@ -130,7 +130,7 @@ def announced_runs(ledger: Ledger, now: datetime) -> Sequence[Announcement]:
 
 
 class AnnouncementGuard(Value):
-    """Deny faults that were not announced to the affected workloads' owners, if the monkey sets `announce`.
+    """Deny faults unless the owners of all affected workloads were notified. Applies to monkeys with `announce`.
 
     ``faults`` are the run's announced faults, and ``hold`` is their maximum duration. ``groups`` identifies the
     workloads that the faults may harm (see ``group_or_id``), and ``names`` are those workloads' display names.

@@ -1,7 +1,7 @@
 """Track monkey runs that are triggered by a rollout.
 
-Each run is recorded in the ledger as soon as its rollout completes, so that a crash or a change of leader neither loses
-nor repeats it.
+As soon as a rollout completes, the pending run is recorded in the ledger. This way, the run is neither lost nor
+repeated if the agent crashes or the leader changes.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace
 
 RULE = "after-rollout"
-"""When a rollout triggers a run, the pending run is stored in the ledger as a FOUND event with this ``rule``."""
+"""The ``rule`` of the FOUND events that record runs waiting to start after a rollout."""
 
 LONGEST_WAIT = timedelta(days=7)
 """How long a run that was triggered by a rollout may wait to start before it is dropped."""
 
 BEGUN = (Phase.FIRED, Phase.SKIPPED, Phase.FAILED)
-"""The event types that end the wait for a run: it has started, been skipped or failed."""
+"""A run is no longer waiting to start once the ledger has one of these events for it."""
 
 
 class AwaitedRun(Value):
@@ -82,7 +82,8 @@ def key_for(ledger: Ledger, monkey: str, workload: Target, revision: str, *, is_
     If the revision already triggered a run, the same key is returned again, so the ledger rejects the duplicate.
     However, if that run was cancelled before it started, for example by a rollback, a new key allows another attempt.
 
-    Return "" if no run is due, which is the case after a rollback to an older revision that never triggered one.
+    A rollback does not trigger a revision's first run. So return "" if the revision is not the newest and has never
+    triggered a run.
 
     Raises:
         LedgerError: the ledger cannot be read.

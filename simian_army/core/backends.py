@@ -271,5 +271,5 @@ class Spool(Protocol):
         ...
 
     def drop(self, size: int) -> None:
-        """Delete the events that have been read, and keep newer ones. ``size`` is the size that ``read`` returned."""
+        """Delete the events that ``read`` returned, but not any added since. Pass the ``size`` from that call."""
         ...

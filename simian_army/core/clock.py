@@ -102,10 +102,10 @@ def read_clocks(answer: ServerDate | None, clock: Clock) -> ClockReading | None:
 
 
 def carried_forward(reading: ClockReading, clock: Clock) -> ClockReading:
-    """Update an earlier reading of the server's clock and the local clock, without contacting the server.
+    """Bring a clock skew measurement up to date without contacting the server again.
 
-    The server's time is advanced by the elapsed monotonic time, and the local clock is read again. If the local clock
-    was adjusted in the meantime, the skew between the two changes accordingly.
+    The server's current time is estimated by adding the elapsed monotonic time to ``reading``. The local time is read
+    directly, so any adjustment to the local clock shows up in the skew.
     """
     at = clock.monotonic()
     passed = timedelta(seconds=at - reading.at)

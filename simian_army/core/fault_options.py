@@ -29,7 +29,7 @@ TARGET, NOBODY, BLAST_RADIUS = "target", "nobody", "blast_radius"
 A fault may take down its target, nothing at all, or its blast radius (the other objects that it affects).
 """
 
-STAYS = "the fault stays active until you revert it or start an agent"
+STAYS = "the fault stays active until you revert it, or until an agent starts and reverts it"
 """The warning about what happens to an active fault if both the agent and the watchdog die.
 
 Fault kinds that never end on their own use it as their ``without_agent`` attribute.
@@ -194,9 +194,10 @@ class FaultOptions(Value):
             yield ParamProblem("hold", text, "increase `hold`")
 
     def stopped_by(self, fault: Fault) -> str:
-        """Return what this fault makes unavailable: ``TARGET``, ``NOBODY`` or ``BLAST_RADIUS``.
+        """Return which resources become unavailable during this fault.
 
-        The value is not validated here, so a plug-in may supply some other string.
+        The result is ``TARGET`` (only the target), ``BLAST_RADIUS`` (everything that the fault affects) or ``NOBODY``
+        (nothing). Values supplied by plug-ins are not validated here.
         """
         return _todays_value(self.unavailable if self.unavailable_for is None else self.unavailable_for(fault))
 

@@ -48,8 +48,8 @@ class GuardOptions(Value):
     What `simian plan` and `simian why` assume about later runs:
 
     - ``same_later``: the verdict for a target will not change, so the guard is called only once.
-    - ``temporary``: a denial expires without any change to the target or the configuration, as a blackout does. The
-      verdict depends only on data from a target listing, unless the guard is also ``same_later``.
+    - ``temporary``: a denial expires on its own, as a blackout does. Unless it also sets ``same_later``, the guard must
+      need no more data about a target than a list request returns.
 
     For ``early`` guards, which may be called for thousands of targets:
 

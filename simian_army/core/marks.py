@@ -172,7 +172,7 @@ A mark's signature covers the target's id, so that id is needed to verify a mark
 """
 
 MARKED_OBJECTS = "bearers"
-"""The key under which a fault's undo data lists the objects that it annotates, other than its target.
+"""Some faults annotate other objects besides their target. The undo data lists those objects under this key.
 
 Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
 """
@@ -194,11 +194,11 @@ def created_object_name(fault: Fault) -> str:
 
 
 def signed_target_id(mark: Mark, uid: str, place: str) -> str:
-    """Return the target id needed to verify the signature of an object's mark (its fault annotation).
+    """Return the target id that was used to sign an object's fault annotation (``mark``).
 
-    Usually the object is itself the target, so this is its ``uid``. A fault can also annotate other objects, which are
-    listed in ``mark.undo`` by ``uid`` or by ``place`` (``kind/namespace/name``). For those, return the target id that
-    is stored in the mark.
+    Usually the object is the fault's target, so the id is its own ``uid``. However, a fault can annotate other objects
+    too. ``mark.undo`` then stores the target's id, and lists those objects by ``uid`` or by ``place``
+    (``kind/namespace/name``).
     """
     target, objects = mark.undo.get(SIGNED_FOR), mark.undo.get(MARKED_OBJECTS)
     if isinstance(target, Mapping) and isinstance(objects, list) and (uid in objects or place in objects):
@@ -207,7 +207,7 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
 
 
 def is_created_for(mark: Mark, place: str) -> bool:
-    """Return True if an object's name shows that it belongs to a resource that the fault created.
+    """Return True if the fault created this object's parent resource, judging by the object's name.
 
     ``mark`` is the fault's record, and ``place`` identifies the object as ``kind/namespace/name``. For example,
     ``pod/shop/proxy-x7f2k`` matches if the fault created a resource named ``proxy`` in the ``shop`` namespace.

@@ -202,9 +202,9 @@ class Fix(PublicValue):
 
     ``change`` is one of:
 
-    - ``label``: set the label (on AWS, the tag) ``key`` = ``value`` on the object ``place`` (its kind and name), or
-      remove it if ``value`` is None. If ``place`` has a kind but no name, the target itself is labelled. If it has
-      neither, the label is added to the target's top-level owner, or to the target if it has no owner.
+    - ``label``: set the label (on AWS, the tag) ``key`` to ``value``, or remove it if ``value`` is None. ``place`` is
+      the object to label, as ``(kind, name)``. A kind with an empty name means the target itself. The default,
+      ``("", "")``, means the target's top-level owner, or the target if it has no owner.
     - ``setting``: change the configuration key ``key``, to ``value`` if that is known.
     - ``wait``: try again later. ``until`` is when the wait ends, if known.
     - ``command``: run the command ``value``.
@@ -231,7 +231,7 @@ class Verdict(PublicValue):
     - ``fix``: the change that would allow the fault; None if the guard does not know of one.
     - ``code``: the machine-readable reason. Only built-in guards set it.
     - ``scope``: the halted namespace, if that is why the fault was denied. Only built-in guards set it.
-    - ``key``: the exact setting that caused the denial, if the guard's usual configuration key is too general.
+    - ``key``: the setting that caused the denial. Set only if it is more specific than the guard's configuration key.
     """
 
     guard: str
@@ -247,9 +247,10 @@ class Verdict(PublicValue):
 class Halt(PublicValue):
     """An emergency stop that blocks faults, fleet-wide or in one ``scope``. It records who set it, when and why.
 
-    ``source`` is where the halt was set, such as the ledger or a ConfigMap, and ``ends`` explains how to lift it. To be
-    safe, an unreadable source also counts as a halt. In that case ``doubt`` is True, and ``reason`` names the source
-    and the error.
+    - ``source``: where the halt was set, such as the ledger or a ConfigMap.
+    - ``ends``: instructions for lifting the halt.
+    - ``doubt``: True if the source could not be read, so a halt is assumed as a precaution. ``reason`` then names the
+      source and the error.
     """
 
     author: str
@@ -342,7 +343,7 @@ platform detected that the steady state was violated.
 """
 
 STEPS = "platform_steps"
-"""The ``Evidence.facts`` key for the list of actions that the platform took during a fault. Set by the revert.
+"""The key in ``Evidence.facts`` under which a revert lists what the platform did during the fault.
 
 Each item has ``at`` (ISO time) and ``text``. The ledger stores the list under the same key, and reports show it.
 """
@@ -354,8 +355,8 @@ class Evidence(PublicValue):
     - ``holds``: True if the target is in the expected state. ``detail`` describes what was observed.
     - ``under_way``: True if the platform is still applying the change, so the caller should check again later.
       ``holds`` may already be True, for example while a machine is shutting down.
-    - ``ending``: how the fault ended (``COMPLETED``, ``ABORTED`` or ``BROKEN``), or empty. If a check of an active
-      fault sets this field, the engine reverts the fault immediately. A revert sets it if the fault was already over.
+    - ``ending``: how the fault ended (``COMPLETED``, ``ABORTED`` or ``BROKEN``), or empty. Set this when checking an
+      active fault to make the engine revert it immediately. When reverting, set it if the fault had already ended.
     - ``code``: a machine-readable category for ``detail``, such as ``lost-mark``.
     - ``brief``: ``detail`` without internal information, to show in results; empty if there is nothing to leave out.
     """

@@ -1,9 +1,10 @@
 """Names from earlier releases that still work, mapped to their current names, with one table per interface.
 
 All code that accepts an older name looks it up here. Help, messages and docs do not show these names, except for the
-table in docs/getting-started/migrating.md that `make docs` writes. JSON output has both names. Stored data (ledger
-rows, marks, records) keeps the old names; ``EVENT_JSON``, and ``EVENT_DATA`` in payloads.py, map them to the current
-names for `--json`.
+table that `make docs` writes to docs/getting-started/migrating.md.
+
+Stored data (ledger rows, marks, records) keeps the old names, while JSON output has both. For `--json`, the current
+names come from two tables: ``EVENT_JSON`` in this module and ``EVENT_DATA`` in payloads.py.
 
 To rename something, rename it in the code and add a row here. Any further steps depend on what you rename:
 
@@ -11,7 +12,7 @@ To rename something, rename it in the code and add a row here. Any further steps
 - a field of a public value such as ``Scene``: its class must be a ``RenamedValue`` (simian_army/core/values.py). Then
   ``scene.leashed``, ``Scene(leashed=True)`` and ``dataclasses.replace(scene, leashed=True)`` work like ``dry_run``.
 - an attribute that fault kinds declare: nothing else to do.
-- a method of a port, which faults call: its platform's class must be decorated with ``with_older_names``.
+- a platform method that faults call: decorate the platform's class with ``with_older_names``.
 """
 
 from __future__ import annotations

@@ -28,9 +28,9 @@ class PacesGroups(Protocol):
 
 @runtime_checkable
 class HasDefaultFaults(Protocol):
-    """A monkey class whose ``fault`` parameter has a different default on each platform.
+    """A monkey class that declares a default fault for each platform.
 
-    The monkey handles ``fault`` and ``mode`` itself, and passes all other parameters on to the fault.
+    All of the monkey's parameters except ``fault`` and ``mode`` are passed on to the fault.
     """
 
     default_faults: Mapping[str, str]
@@ -47,13 +47,12 @@ class NeedsByPlatform(Protocol):
 
 @runtime_checkable
 class HasOptionalKinds(Protocol):
-    """A read-only monkey that can inspect extra kinds of resource when they are relevant to the configured faults."""
+    """A read-only monkey that may inspect extra resource kinds, depending on which faults are configured."""
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-        """Return the kinds of resource to inspect in addition to the monkey's usual ones.
+        """Return the extra resource kinds to inspect, given the kinds that the fleet's faults target (``affected``).
 
-        ``affected`` lists the kinds that the fleet's faults can affect. If one of the returned kinds cannot be read, it
-        is skipped and the rest are still inspected.
+        The extra kinds are optional: any that cannot be read are skipped.
         """
         ...
 
@@ -113,15 +112,14 @@ class _HasNeeds(Protocol):
 
 
 def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
-    """Return what a monkey needs from a platform: the faults to inject or targets to list, and the data to read."""
+    """Return the faults, targets and data that a monkey needs on this platform."""
     return monkey.needs_on(platform) if isinstance(monkey, NeedsByPlatform) else monkey.needs
 
 
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-    """Return the kinds of resource that a read-only monkey inspects in addition to its usual ones.
+    """Return any extra kinds of resource that a read-only monkey needs to inspect.
 
-    ``affected`` lists the kinds that the fleet's faults can affect, and is passed to the monkey's ``optional_kinds``
-    method. If there is no such method, the result is empty.
+    Some checks matter only for resources that can receive faults. ``affected`` lists those kinds of resource.
     """
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 

@@ -11,10 +11,10 @@ _WILDCARDS = frozenset("*?[")
 
 
 class Scopes(Value):
-    """A filter for scopes, such as namespaces. A scope passes only if every list of patterns allows it.
+    """A filter for scopes, such as namespaces. It consists of pattern lists, and a name must pass all of them.
 
-    A list allows a name that matches one of its patterns and none of its exclusions, which begin with ``!``. A list
-    with only exclusions allows any name that is not excluded.
+    To pass a list, the name must match one of the patterns and not be excluded by a ``!pattern``. If the list has only
+    exclusions, every other name passes.
     """
 
     lists: tuple[tuple[str, ...], ...]

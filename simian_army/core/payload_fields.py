@@ -203,7 +203,7 @@ def rows(key: str, kind: type[P]) -> Sequence[P]:
 
 
 def values(key: str, kind: Any, default: T) -> T:
-    """Declare an optional field of type ``kind``, which is a ``Value`` class or a tuple type with ``Value`` items."""
+    """Declare an optional field that holds a ``Value`` or a tuple of them. ``kind`` is the field's type."""
     return stored(key, (*OBJECT, *ARRAY), default, decode=lambda v: convert(v, kind), encode=to_builtins, optional=True)
 
 

@@ -1,9 +1,11 @@
-"""The payload of each event type, with the keys under which the ledger stores it. No other module uses these keys.
+"""The payload classes for ledger events. Only this module uses the JSON keys under which payloads are stored.
 
 Write an event with ``event_factory.create(Phase.JUDGED, run, target, OutcomeData(outcome=CLEAN))``, and read it with
-``OutcomeData.of(event).outcome``. A field can be renamed, but its key must not change, because existing ledgers and
-plug-ins depend on the keys. Some text fields, such as ``detail``, have a counterpart, such as ``coded_detail``, that
-reads and writes the text together with its reason code.
+``OutcomeData.of(event).outcome``. You can rename a field, but never change its key: existing ledgers and plug-ins
+depend on it.
+
+Some fields come in pairs. For example, ``detail`` is just the text, and ``coded_detail`` is the same text with its
+reason code.
 """
 
 from __future__ import annotations
@@ -77,7 +79,7 @@ class EventData(Payload):
 
     @property
     def notified_owners(self) -> Sequence[str]:
-        """The owners to notify: those in the event's ``owners`` field, or the target's owners if it is missing."""
+        """The owners to notify. If the event has no ``owners`` field, these are the target's owners."""
         return self.owners if "owners" in self.data else self.target.owners
 
 
@@ -202,8 +204,7 @@ class RunData(SelectionData):
 class SummaryData(SelectionData):
     """A run's summary, stored as the payload of a DENIED or CLOSED event that has no target.
 
-    The summary explains why the run injected fewer faults than it selected, or reports the result of a run that a user
-    requested.
+    A summary is written if a user requested the run, or to explain why some selected faults were not injected.
 
     ``taken`` is how many faults were allowed, and ``denied_by`` counts the denials by guard.
     """
@@ -341,8 +342,9 @@ class IntentData(FaultData):
 
     - ``undo``: the data needed to revert a reversible fault.
     - ``before``: for a momentary fault, such as an eviction, the prior state that ``FaultKind.prepare`` returned.
-    - ``reached``: the affected groups that must recover, in addition to the target's own group.
-    - ``undisturbed``: the affected groups that do not need to recover.
+    - ``reached``: other groups (such as Deployments) that the fault affects. They must recover, like the target's
+      group.
+    - ``undisturbed``: groups that the fault affects but that do not need to recover.
     - ``recovery_limit``: the time allowed for recovery, in seconds. A fault without a limit gets no JUDGED event.
     - ``approved``: who approved the fault.
     - ``spare``: the kubectl command that stops the fault or excludes its workload from faults.
@@ -399,7 +401,7 @@ class IntentData(FaultData):
 
 
 class AttemptKeys(TypedDict, total=False):
-    """The keys that must be read from an INTENDED event to add its fault to the history, as an ``Attempt``.
+    """The part of an INTENDED event's data that is needed to build an ``Attempt``, the summary of a fault.
 
     Decoding only these keys is eight times faster, mainly because it skips the guards' verdicts.
     """
@@ -430,8 +432,8 @@ class EffectData(EventData):
 class AdoptionData(EventData):
     """The payload of an ADOPTED event: this process took over a fault that another process injected.
 
-    ``seconds_left`` is the fault's remaining duration. For an orphaned fault, ``by`` records how it was found: through
-    the mark on its target, or through a watchdog record.
+    ``seconds_left`` is the fault's remaining duration. If the fault was orphaned, ``by`` is where this process found
+    it: in an annotation or tag on the target, or in a watchdog record.
     """
 
     fault: str = text("kind")
@@ -451,7 +453,8 @@ class EndData(EventData):
 
     - ``why``: the reason for the revert. ``detail``: the state observed afterwards. ``took``: the revert's duration in
       seconds.
-    - ``tries``: how many revert attempts failed. ``unmarked``: the objects that lost their mark.
+    - ``tries``: how many revert attempts failed.
+    - ``unmarked``: the objects from which the fault's mark (its label and annotation) has been removed.
     - ``inconclusive``: why the outcome will be inconclusive, if that is already known.
     - ``steps``: the actions that the platform took during the fault, as reported by the fault kind. ``timed_steps``
       has the time and text of each step.
@@ -549,8 +552,8 @@ OUTCOME_KEYS, REACHED_KEY = ("group", "kind", "outcome", "result", "cluster", "l
 class ResilienceData(EventData):
     """The payload of the events that a resilience test writes, such as the TESTED event with its results.
 
-    In an INTENDED event, or the SKIPPED event of a dry run, ``report`` lists the planned tests. In an OBSERVED event it
-    has the results so far, and ``detail`` describes the test's next step.
+    Before the tests start, ``report`` lists the planned tests (in the INTENDED event, or SKIPPED for a dry run). While
+    they run, OBSERVED events carry the results so far in ``report``, and the next step in ``detail``.
     """
 
     fault: str = text("kind")
@@ -586,7 +589,7 @@ class SteadyStateData(EventData):
     - ``step``: the number of a game day's step; 0 for the whole game day.
     - ``subject``: set if something other than a fault, such as a rollout, triggered the checks.
     - ``runs``: the runs that a game day's conclusion covers.
-    - ``unmeasured``: why a workload's clients were not measured. An event with this field has no measurement.
+    - ``unmeasured``: why no test requests were sent to a workload's Service. If set, the event has no measurement.
     """
 
     step: int = integer("number")
@@ -623,7 +626,7 @@ class FindingData(EventData):
     - ``state``: the finding's state, if a monkey reported the finding.
     - ``awaited``: the pending run that a rollout has triggered.
     - ``case``: the details of a rollback.
-    - ``cause``: set when a user marks a fix as done. It identifies the fixed cause by its number in `simian analyse`.
+    - ``cause``: the number of the remedy that a user closed with `simian analyse --done`.
     """
 
     rule: str = text("rule")
@@ -652,15 +655,15 @@ class ChangeData(EventData):
 
 
 class RequestData(EventData):
-    """The payload of a REQUESTED event, which records a request from a CLI command to the agent.
+    """A request from the CLI to the agent, stored as the payload of a REQUESTED event.
 
-    ``verb`` is the requested action: ``once``, ``test``, ``revert`` or ``force`` (close a fault without reverting it).
-
-    - ``run``: the run to revert or close; empty for all. ``only``, ``fault``: the target and the fault of a new run.
-    - ``by_game_day``: a game day sent this revert request, and ``reason`` explains who or what ended the run.
-    - ``step``: the game day step to run. ``number`` is its position, and ``day`` identifies the game day.
-    - ``params``, ``seconds``: the parameters and the time limit of resilience tests.
-    - ``settings``: hashes of the configuration that the CLI command loaded. Early releases did not send them.
+    - ``verb``: ``once``, ``test``, ``revert`` or ``force``. ``force`` records a fault as ended without reverting it.
+    - ``run``: the run that ``revert`` or ``force`` applies to; empty for all runs.
+    - ``only``, ``fault``: which target to select and which fault to inject when starting a run.
+    - ``by_game_day``: True if a game day requested the revert. ``reason`` then explains why.
+    - ``step``, ``number``, ``day``: the game day step to run, its number, and the game day's ID.
+    - ``params``, ``seconds``: the parameters and time limit for resilience tests.
+    - ``settings``: hashes of the CLI's configuration. Early releases did not send them.
     """
 
     verb: str = text("verb")

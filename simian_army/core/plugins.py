@@ -94,9 +94,10 @@ class Plugin(Value):
         return FaultOptions.of(self.make)
 
     def parameters(self) -> Mapping[str, str]:
-        """Maps the name of each of the plug-in's parameters to a description.
+        """Descriptions of the plug-in's parameters, by name.
 
-        Fault parameters are described by their meaning and allowed values, and others by their type and default.
+        For a fault parameter, the description gives the meaning and allowed values. For any other parameter, it gives
+        the type and default.
         """
         if self.make is None:
             return {}
@@ -136,9 +137,9 @@ class Plugin(Value):
         }
 
     def passed_on(self, fault: str = "") -> Params:
-        """Return the parameters that this monkey accepts as ``**params`` and forwards to its fault.
+        """Return the fault parameters that a user can set on this monkey, which forwards them through ``**params``.
 
-        The result combines the parameters of the given ``fault`` with those of the monkey's default faults.
+        These are the parameters of ``fault``, and of every fault that the monkey injects by default.
         """
         assert self.make is not None  # noqa: S101 - callers have checked it
         kinds = [parameter.kind for parameter in inspect.signature(self.make).parameters.values()]

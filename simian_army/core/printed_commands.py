@@ -31,9 +31,9 @@ CONFIG = "CONFIG"
 """A placeholder in printed commands. The user must replace it with the path of the configuration file."""
 
 SHELL_COMMANDS = ("kubectl", "aws", "simian")
-"""The programs that may be invoked in a suggested fix.
+"""The programs that a suggested fix may ask the user to run.
 
-A suggestion that starts with one of these names is displayed as a shell command, and any other as ordinary text.
+If a suggestion starts with one of these names, it is displayed as a shell command instead of as ordinary text.
 """
 
 ENABLE_GROUP_SHIFT = (

@@ -222,7 +222,7 @@ class Platform(Protocol):
         ...
 
     def identity(self, target: Target) -> Identity:
-        """Query the target's cluster, account or server for its identity and its current time."""
+        """Return the identity and current time of the cluster, account or server that hosts the target."""
         ...
 
     def identities(self) -> Sequence[Identity]:
@@ -234,9 +234,9 @@ class Platform(Protocol):
 
         The search covers the configured scopes (namespaces, regions or servers), plus any given in ``scopes``.
 
-        Each target is paired with its mark, the signed record of the fault. The mark is None if this fleet did not sign
-        it for this exact target. ``Target.facts["mark"]`` then holds the unverified text, or an empty string if the
-        target has only the label. Marks of other fleets are omitted.
+        Each target is paired with its mark, the signed record of the fault. Marks that belong to other fleets are
+        skipped. Any other mark needs this fleet's signature for this exact target, or None is yielded in its place.
+        ``Target.facts["mark"]`` then holds the unverified text, or an empty string if the target has only the label.
 
         Raises:
             PlatformError: some targets could not be read. The readable ones have already been yielded.
@@ -273,7 +273,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``dry_run``: this monkey only does dry runs.
     - ``approval``: how long a selected fault waits for approval; None if no approval is needed.
     - ``announce``: how long before a scheduled run the target owners are notified; None if they are not.
-    - ``announced``: the announced faults, if this run may inject only those.
+    - ``announced``: if set, the run may inject only these faults, which were announced to the target owners.
     - ``pace``: how often each group is targeted; None if the monkey selects among all targets.
     - ``begun``: a target search that is already running. The ``search`` method waits for its result.
     - ``optional``: target kinds that a search may skip if they cannot be read.

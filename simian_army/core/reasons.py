@@ -121,8 +121,8 @@ def read_reason(data: Mapping[str, Any], key: str, subject: str = "") -> Reason:
 def derive_reason(subject: str, text: str) -> Reason:
     """Infer a reason's code from its text, for ledger rows that were written before codes existed.
 
-    This is the only function that parses messages. ``subject`` selects the patterns to try. Pass the name of the
-    payload field that holds the text or, for a game day event, ``step``, ``wait`` or ``order``.
+    This is the only function that parses messages. The patterns to try depend on where the text came from, so pass the
+    name of its payload field as ``subject``. For a game day event, pass ``step``, ``wait`` or ``order`` instead.
     """
     for code, pattern in _patterns(subject):
         if match := pattern.match(text):

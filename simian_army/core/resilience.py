@@ -91,8 +91,8 @@ class ResilienceTest(Value, omit_defaults=True):
 
     - ``dependency``: the host that a dependency test made unavailable.
     - ``evidence``: a description of the measurements. If nothing could be measured, it explains why and suggests a fix.
-    - ``ruled_out``: the weaknesses that the test can detect but did not find. Any earlier findings of these
-      weaknesses are resolved.
+    - ``ruled_out``: the weaknesses that the test looked for and did not find. If an earlier test reported one of them,
+      it now counts as resolved.
     - ``is_complete``: the test exercised everything that it is meant to cover.
     """
 

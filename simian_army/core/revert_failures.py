@@ -13,8 +13,8 @@ from simian_army.core.values import Value
 class RevertFailure(Value):
     """The reason why a fault could not be reverted.
 
-    Some faults mark several objects with a label and an annotation. ``unmarked`` names the objects from which this mark
-    has since been removed.
+    A fault may put its mark (a label and an annotation) on several objects. ``unmarked`` lists those that no longer
+    have the mark.
     """
 
     reason: Reason

@@ -24,9 +24,9 @@ or a node, and applies to that object and everything that belongs to it, such as
 
 _DATE = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
 _NO_WORKLOADS = frozenset({"Namespace", "Node", "PodTemplate", "Service"})
-"""The owner kinds that are never treated as a pod's workload when building a ``kubectl annotate`` command.
+"""The kinds to skip when choosing which of a pod's owners to name in a ``kubectl annotate`` command.
 
-An owner of kind ``Service`` is a Knative Service, but kubectl would look for an ordinary Kubernetes Service.
+``Service`` here means a Knative Service. It is skipped because kubectl would mistake it for a Kubernetes Service.
 """
 
 

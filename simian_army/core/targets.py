@@ -26,7 +26,7 @@ HOSTS = "hosts"
 """The key in ``Target.facts`` for the host names through which clients reach a database."""
 
 LABELS_LATER = "labelsLater"
-"""The key in ``Target.facts`` that holds the reason why a target's labels are temporarily unavailable."""
+"""This ``Target.facts`` key is set if a target's labels cannot be read yet. Its value explains why."""
 
 KINDS_OF_GROUPS = {
     "AutoScalingGroup": "asg",
@@ -48,10 +48,9 @@ Such a target stands for a whole database or cache, including its replicas, but 
 SWEPT = "swept"
 """The key in ``Target.facts`` that flags a DaemonSet pod as affected by a fault.
 
-DaemonSet pods are normally ignored, because most faults, such as a cordon or a drain, leave them running. The
-exceptions are a ``NoExecute`` taint, a restart of the DaemonSet, and a change to a ConfigMap, Secret or Service that
-the pod uses. In those cases the DaemonSet must have opted in, because disrupting its pods may stop a node's log
-shipping, storage drivers and networking.
+Most faults, such as a cordon or a drain, leave DaemonSet pods running, so we normally ignore these pods. But a fault
+does affect them if it adds a ``NoExecute`` taint, restarts the DaemonSet, or changes a ConfigMap, Secret or Service
+that they use. The DaemonSet must then have opted in, because a node may rely on it for logging, storage or networking.
 """
 
 STAYS_UP = "staysUp"
@@ -118,10 +117,11 @@ def is_daemon(pod: Any) -> bool:
 
 
 def is_harmed(other: Any) -> bool:
-    """Return True if ``other``, an object in the fault's blast radius, is actually disrupted by the fault.
+    """Return whether a fault actually disrupts an object in its blast radius.
 
-    Static pods, finished pods and objects that Simian Army created for a fault never count as disrupted. Most faults
-    leave DaemonSet pods running, so such a pod counts only if the fault flags it as affected (``Target.facts[SWEPT]``).
+    Static pods, finished pods and Simian Army's own temporary objects never count as disrupted. DaemonSet pods normally
+    do not count either, because most faults leave them running. A fault that does disrupt them sets
+    ``Target.facts[SWEPT]``.
     """
     facts = other.facts
     stays_as_daemon = is_daemon(other) and facts.get(SWEPT) is not True
@@ -367,9 +367,10 @@ def owners_of(target: Target) -> tuple[str, ...]:
 
 
 def with_owners(target: Target, others: Iterable[Target]) -> Target:
-    """Return a copy of ``target`` with the owners of ``others`` added, so that they are notified too.
+    """Return a copy of ``target`` whose owner list includes everyone who should be notified about a fault.
 
-    ``others`` are the other targets that a fault affects, such as the pods on a drained node.
+    A fault can affect more than its target. For example, draining a node affects its pods. Pass those resources as
+    ``others`` to include their owners.
     """
     owners = {*owners_of(target), *(owner for other in others for owner in owners_of(other))}
     return replace(target, facts={**target.facts, OWNERS: tuple(sorted(owners))}) if owners else target

@@ -60,7 +60,7 @@ class ThreadPools:
     def close(self) -> None:
         """Shut down all pools, waiting for running work to finish.
 
-        Work that has not started yet is cancelled, and is left for the next Simian Army process.
+        Queued tasks are cancelled. Their work is left to the next Simian Army process.
         """
         for pool in self._pools.values():
             pool.shutdown(wait=True, cancel_futures=True)

@@ -1,8 +1,9 @@
 """Data about a workload that is not in its own manifest: its disruption budgets, limits and pod placement.
 
-When a monkey requests this data, the platform stores it in ``Target.facts`` as plain JSON, or stores None if it cannot
-be read. The exception is the fault history (``HISTORY``), which the engine adds. The functions below convert the JSON
-to typed values, and return None if it is missing or malformed.
+The data is stored in ``Target.facts`` as plain JSON when a monkey requests it. The engine supplies the fault history
+(``HISTORY``), and the platform supplies the rest, using None for anything that it cannot read.
+
+The functions below convert the JSON to typed values. They return None if it is missing or malformed.
 """
 
 from __future__ import annotations
@@ -67,9 +68,9 @@ FROM_BUDGETS = frozenset({BUDGETS, BUDGET_STATUS, LIMITS})
 """The keys in ``Target.facts`` whose values are computed from PodDisruptionBudgets."""
 
 HELPFUL = frozenset({AUTOSCALERS, SERVICES})
-"""The keys in ``Target.facts`` for data that conformity rules use but do not require.
+"""The ``Target.facts`` keys that are optional for conformity rules.
 
-If this data is missing, a rule still detects the problem, but gives less specific advice.
+Without this data, a rule still detects the problem, but gives less specific advice.
 """
 
 WORKLOAD_FACTS = HELPFUL.union(SOURCES)
@@ -253,9 +254,9 @@ class MemberCount(Value):
         return self.after >= must_stay
 
     def has_room(self, floor: Floor) -> bool:
-        """Return True if ``floor`` allows the proposed fault in addition to the active ones.
+        """Return True if the group can take the proposed fault on top of the active ones without violating ``floor``.
 
-        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget. Return False if its allowed
-        number of disruptions is unknown.
+        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget. Return False if we do not know
+        how many disruptions it allows.
         """
         return floor.room is not None and floor.room >= len(self.still_ready | self.going)

@@ -108,7 +108,7 @@ def _change_for_step(step: str) -> str:
             once = simian("once MONKEY --target TARGET")
             return f"change the monkey's mode to select more targets, or inject the fault manually: {once}"
         case "pace":
-            return f"wait until this workload is due for a fault, or inject one manually: {simian('once MONKEY')}"
+            return f"wait for a later run to select this workload, or inject a fault manually: {simian('once MONKEY')}"
         case "dry-run":
             return "set `dry_run: false` in the configuration (this applies to all monkeys that do not override it)"
         case "lock":

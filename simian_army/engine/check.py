@@ -26,7 +26,7 @@ LOOK_BACK = timedelta(days=8)
 """Guards receive at least this much fault history. A guard can define ``looks_back_to`` to request more."""
 
 NAMESPACE = "namespace"
-"""The guard name to report when a GameDay's fault is denied for affecting something outside its namespace."""
+"""The name of the check that confines a GameDay's faults to its namespace. Verdicts show it as the guard name."""
 
 
 def check_fault(
@@ -64,8 +64,8 @@ def check_fault(
 def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
     """If the monkey is restricted to one namespace, check that the fault affects nothing outside it.
 
-    Objects in other namespaces are off limits even if they have opted in. Their names are left out of the denial, which
-    the users of the monkey's namespace can read.
+    Objects in other namespaces are off limits even if they have opted in. The denial message does not name them,
+    because that would leak their names to users of the monkey's namespace.
     """
     namespace, target = entry.only_in, scene.fault.target
     if not namespace:

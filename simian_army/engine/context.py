@@ -36,7 +36,7 @@ class FleetContext:
     def is_dry_run(self, entry: ConfiguredMonkey) -> bool:
         """Return True if dry-run mode is enabled for the fleet or for this monkey.
 
-        If a CLI command has no ``FleetContext`` yet, it uses ``Settings.is_dry_run`` instead.
+        Where no ``FleetContext`` is available yet, use ``Settings.is_dry_run`` instead.
         """
         return self.dry_run or entry.dry_run
 

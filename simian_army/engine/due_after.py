@@ -26,10 +26,10 @@ BATCH = 500
 """The maximum number of opt-in and opt-out events that are written to the ledger in one transaction."""
 
 FIRST = 50
-"""The maximum number of faults that a run moves to the front of its queue because of the ``due_after`` setting.
+"""The maximum number of overdue faults that a run moves to the front of its queue.
 
-That setting prioritises groups that have gone too long without a fault. The limit keeps such groups from starving all
-others if their faults are always denied.
+With ``due_after``, groups that have gone too long without a fault are tried first. If the guards keep denying those
+faults, the groups stay overdue. Without a limit, other groups might never get a turn.
 """
 
 
@@ -43,7 +43,7 @@ class Due(Value):
         return max(want, 1) if self.groups else want
 
     def named(self) -> list[str]:
-        """Return the sorted group names for a ledger event. Names after the first ``NAMED`` are only counted."""
+        """Return the sorted group names for a ledger event. A long list is cut short and ends with "N more"."""
         names = sorted(self.groups)
         more = len(names) - NAMED
         return [*names[:NAMED], f"{more} more"] if more > 0 else names
@@ -69,12 +69,9 @@ class Due(Value):
 class DueAfter(Value):
     """Finds the groups that are due for a fault, according to the ``due_after`` settings.
 
-    A group is due in either of two cases:
-
-    - It has had no fault from any monkey within the fleet-wide interval, ``fleet``.
-    - It has had no fault from a particular monkey within that monkey's interval in ``monkeys``.
-
-    An interval of None is ignored, and so are faults in clusters other than ``cluster_uid``.
+    - ``fleet``: a group is due after this long without a fault from any monkey. None disables this check.
+    - ``monkeys``: an interval for each monkey. A group is also due after that long without a fault from that monkey.
+    - ``cluster_uid``: the current cluster. Faults in other clusters do not count.
     """
 
     ledger: Ledger
@@ -88,9 +85,10 @@ class DueAfter(Value):
         return self.fleet is not None or self.monkeys.get(entry) is not None
 
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
-        """Return the groups that have gone too long without a fault and have a target in ``candidates``.
+        """Return the groups that are overdue for a fault. Only the groups of the ``candidates`` are checked.
 
-        Two ``due_after`` intervals are checked: the fleet-wide one, and the one for the monkey named ``entry``.
+        ``due_after`` sets how long a group may go without a fault. Both the fleet's setting and the monkey's setting
+        apply. ``entry`` is the monkey's name.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -210,9 +208,9 @@ def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:
-    """Assign each proposed fault to a round, so that groups take turns. A group's first fault is in round 0.
+    """Number each group's proposed faults from 0, so that the caller can interleave the groups round-robin.
 
-    The result maps an index in ``proposals`` to its round. Only the groups in ``groups`` are included.
+    Return ``{index in proposals: number}``. Proposals whose group is not in ``groups`` are left out.
     """
     seen: Counter[str] = Counter()
     rounds: dict[int, int] = {}

@@ -1,7 +1,8 @@
-"""The flow of a fault: find, screen, select, check, prepare, record, inject, observe, hold. Read this file first.
+"""Take a fault through all its steps, from finding a target to reverting the fault. Read this file first.
 
-Each step is a module in this package. `find.py` covers the first two steps, which an agent starts shortly before a run
-is due. The last step, `hold.py`, runs in the background and reverts the fault.
+The steps are find, screen, select, check, prepare, record, inject, observe and hold. They are implemented by the
+modules in this package. `find.py` covers the first two: it lists the targets and filters out the ineligible ones. An
+agent starts this work shortly before a run is due. `hold.py` waits in the background, then reverts the fault.
 """
 
 from __future__ import annotations
@@ -195,11 +196,13 @@ class Engine(Value):
         return self.inject(run, checked, check)
 
     def inject(self, run: Run, checked: CheckedFault, check: Check) -> CheckedFault:
-        """Record an allowed fault, inject it and observe its effect. The ``FaultHolder`` then takes over.
+        """Record a fault in the ledger, inject it, observe its effect, and pass it to ``FaultHolder`` for monitoring.
 
-        Some runs first spend a few seconds measuring a steady-state baseline. The target may change in that time, so
-        ``check`` is called afterwards to rerun the guards. The fault may still be returned as denied, for example if a
-        safety limit has been reached in the meantime or the injection changed nothing.
+        Although the guards have already allowed the fault, the result can still be a denial. For example, a safety
+        limit may have been reached since then, or the injection may change nothing.
+
+        Some runs spend a few seconds measuring a baseline before the injection. The target may change during that time,
+        so this method then calls ``check`` to run the guards again.
         """
         fault = checked.fault
         if why := self._reason_to_stop(run):

@@ -102,9 +102,9 @@ class PendingResult(Struct):
 class GroupRecoveryCheck(Struct):
     """Decides each fault's outcome by polling the affected groups until they recover or ``recovery_limit`` expires.
 
-    The outcome is a failure unless the groups are known to have recovered in time. If a group's desired size is
-    unknown, the outcome is inconclusive instead. Some targets, such as nodes, have no health to check; a reverted fault
-    on such a target passes as soon as the groups that the fault affected have recovered.
+    The outcome is a failure unless a health check confirms that the groups recovered in time. It is inconclusive if a
+    group's desired size is unknown. Some targets, such as nodes, have no health check of their own. For these, it is
+    enough that the fault was reverted and the affected groups have recovered.
 
     - ``write``: writes events to the ledger.
     - ``is_reverting``: returns True while reverts are running. Reverts take priority over health checks.
@@ -227,8 +227,8 @@ class GroupRecoveryCheck(Struct):
     def release_waiting(self) -> None:
         """Record any postponed fault outcomes that are now ready.
 
-        An outcome is postponed until the affected pods have been listed or have terminated, or until ``close`` is
-        called. In either case, the outcome is not recorded until the run's steady-state probes have finished.
+        An outcome is ready once the affected pods have been listed or have terminated. After ``close``, all outcomes
+        are ready. If the run's steady-state probes are still running, the outcome is buffered until they finish.
         """
         with self._lock:
             waiting = dict(self._waiting)
@@ -244,7 +244,7 @@ class GroupRecoveryCheck(Struct):
     def _known(self, results: Sequence[AuditEvent]) -> list[AuditEvent]:
         """Return the fault outcomes (JUDGED events) that can be written to the ledger now.
 
-        The others are postponed until the affected pods have been observed and the steady-state probes have finished.
+        An outcome has to wait while the fault's pods are still being watched, or the steady state is being measured.
         """
         waiting = {(event.run, event.target): event for event in results if self.waits_for_pods(event)}
         with self._lock:
@@ -355,7 +355,7 @@ class GroupRecoveryCheck(Struct):
 
 
 class ResultWriter(Value):
-    """Builds the ledger event (JUDGED) that records a fault's outcome. Only the first one per fault is stored."""
+    """Builds the JUDGED event that records a fault's outcome. If a fault is judged twice, the first event wins."""
 
     event_factory: EventFactory
 
@@ -437,7 +437,10 @@ class ResultWriter(Value):
 
 
 def _is_settled(health: Health) -> bool:
-    """Return True if there is no need to wait for recovery, because the group is healthy or has no desired size."""
+    """Return True if there is no need to wait for the group to recover.
+
+    We wait only if the group is known to be unhealthy, or if we expect a recovery but cannot confirm it.
+    """
     return health.whole is not False and not health.is_uncounted
 
 

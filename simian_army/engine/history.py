@@ -32,10 +32,10 @@ DAY = timedelta(days=1)
 
 
 def add_history(context: CheckContext, entry: ConfiguredMonkey, targets: Sequence[Target]) -> list[Target]:
-    """Return the targets with data from the ledger added to ``Target.facts``.
+    """Return the targets with their test history added to ``Target.facts``, if the monkey needs it.
 
-    If the monkey's selectors request ``LAST_TEST``, add each target's latest resilience test. Otherwise, if they
-    request ``HISTORY``, add each target's past faults.
+    A monkey can request each target's latest resilience test (``LAST_TEST``) or its past faults (``HISTORY``). If it
+    requests both, only the latest test is added.
 
     Raises:
         LedgerError: the ledger cannot be read.

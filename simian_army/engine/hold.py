@@ -411,7 +411,7 @@ class FaultHolder:
             self._run("pods", read)
 
     def _write(self, *events: AuditEvent) -> None:
-        """Write events to the ledger, adding a report on the affected pods to those that record a fault's outcome."""
+        """Write events to the ledger. If an event records a fault's outcome, first add what happened to the pods."""
         self._outbox.write(*map(self.pods.with_report, events))
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:

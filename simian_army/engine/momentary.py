@@ -43,9 +43,10 @@ def end_of_momentary(
 
 
 def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: str) -> FaultUpdate:
-    """Return the update that ends a momentary fault, such as a pod kill, and records its group's recovery time.
+    """Build the final ledger update for a momentary fault, such as a pod kill.
 
-    If the recovery cannot be confirmed, for example because the group was deleted, the outcome is inconclusive.
+    The update records how long the workload took to recover. If recovery cannot be confirmed, for example because the
+    workload was deleted, the outcome is inconclusive.
     """
     held = open_fault.held
     data = EndData(detail=detail, fault=held.fault.kind)
@@ -61,9 +62,9 @@ def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: 
 def _follow(
     context: CheckContext, open_fault: OpenFault, health: Callable[[Target], Health], write: Callable[..., None]
 ) -> FaultUpdate | None:
-    """Check once whether a slow-acting, irreversible fault has taken effect and the target's workload has recovered.
+    """Check on a slow, irreversible fault: has it taken effect, and has the workload recovered?
 
-    If the result of the injection was unknown, observing the effect confirms that the injection succeeded.
+    This does not wait. Once the effect is visible, the injection counts as successful, even if it was unconfirmed.
     """
     held, fault = open_fault.held, open_fault.held.fault
     takes = context.kinds.options[fault.kind].effect_takes

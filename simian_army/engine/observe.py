@@ -30,9 +30,10 @@ LONGEST_SHUTDOWN = 60.0
 
 
 MAX_EFFECT_CHECKS = 10.0
-"""The maximum number of checks per second, across all active faults, to confirm that they are still in effect.
+"""Limits how often the agent checks that active faults are still in effect: this many checks per second in total.
 
-If this limit allows, a fault is checked whenever the agent verifies that its target is still opted in.
+Normally, the agent checks a fault each time it rechecks the target's opt-in. With many active faults, it skips some of
+the fault checks to stay within this limit.
 """
 
 

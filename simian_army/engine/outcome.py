@@ -29,12 +29,11 @@ class CheckedFault(Value):
     """A selected fault, together with the guards' verdicts on it.
 
     - ``taken``: True if the fault was allowed. It was then injected, unless this is a dry run or it awaits approval.
-    - ``waits``: the deadline for its approval; None if it is not waiting for one.
-    - ``scene``: the data on which the guards based their decision to allow it; None once the run has finished handling
-      the fault.
-    - ``approved``: who approved it, if approval was needed.
-    - ``warnings``: the warnings to show before it is injected.
-    - ``tested``: snapshots of the workloads that must recover from it.
+    - ``waits``: the approval deadline; None unless the fault is awaiting approval.
+    - ``scene``: the data that the guards checked. It is reset to None once the run has handled the fault.
+    - ``approved``: who approved the fault, if approval was needed.
+    - ``warnings``: the warnings to show before the injection.
+    - ``tested``: snapshots of the workloads that must recover from the fault.
     - ``identity``: the cluster or account in which those workloads run, if known.
     - ``planned_tests``: the resilience tests to run, if the fault creates a test pod.
     """
@@ -69,8 +68,8 @@ class Candidates(Value):
     """The result of a monkey's search: the targets found, the eligible ones, and why the rest were excluded.
 
     - ``spared``: the number of denied targets, keyed by ``(guard, reason)``.
-    - ``around``: all of the monkey's targets, if the run is restricted to one target or group; otherwise empty. This
-      lets percentages be calculated from the full set.
+    - ``around``: the monkey's full list of targets, which is needed to calculate percentages. It is set only if the run
+      is restricted to one target or group.
     - ``unwilling``: the groups, such as Deployments, in which no target has opted in.
     """
 

@@ -163,9 +163,9 @@ class WorkloadHistory(Struct):
     def lowest_ready(self, since: datetime, *, is_late: bool = False) -> int | None:
         """Return the lowest number of ready pods since the given time, or None if the pods were never listed.
 
-        If the pods were first listed after ``since``, the count for that gap is a worst-case estimate: all pods that
-        became ready during the gap are assumed to have been unready at the same time. Pass ``is_late=True`` to skip the
-        estimate when the gap is too long for it to be meaningful.
+        If the watch began after ``since``, there is no data for the time in between. We then assume the worst: that the
+        pods that became ready in that time were all unready together. Pass ``is_late=True`` to turn this off if the
+        watch began too late for a meaningful estimate.
         """
         before = [count for at, count in self.ready if at < since]
         counts = [*before[-1:], *(count for at, count in self.ready if at >= since)]
@@ -219,8 +219,8 @@ def _new(pod: PodState, now: datetime) -> PodHistory:
 def _listed(pod: PodState, now: datetime) -> PodHistory:
     """Reconstruct a pod's recent history from the timestamps in its status.
 
-    To avoid delaying the fault, pods are not listed until after it is injected. The timestamps reveal any crash in the
-    meantime.
+    We list the pods only after injecting the fault, so as not to delay the injection. A pod may already have crashed by
+    then, which its timestamps will show.
     """
     long_ago = now - STABLE_AFTER / 2  # for times in the future, which only mean that our clock is behind
     restarts = list[Restart]()

@@ -18,9 +18,10 @@ POD_LABELS = "spec.template.metadata.labels"
 DEFAULT_USE, DEFAULT_FAULT = "chaos", "pod-evict"
 BUDGET = "budget"
 MANY = 1000
-"""The assumed number of pods in a namespace. Budget checks need this value because this module never lists pods.
+"""A stand-in for the number of pods in a namespace.
 
-It is large enough that a budget of 1% allows a fault in at least one pod.
+The budget guard needs a pod count, but this module never lists pods. The value is large enough that even a 1% budget
+allows a fault.
 """
 
 

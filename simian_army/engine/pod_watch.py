@@ -41,13 +41,17 @@ Key: TypeAlias = tuple[str, str]
 
 
 class WatchedFault(Struct):
-    """Tracks the pods that one fault affects. ``injected`` is the time of the injection.
+    """Tracks the pods that one fault affects.
 
-    - ``groups``: the affected workloads. ``callers``: the workloads that call them; None until those have been found.
+    - ``injected``: when the fault was injected.
+    - ``groups``: the affected workloads.
+    - ``callers``: the clients of those workloads; None until they have been looked up.
     - ``stopped``: the pods (by uid) and workloads whose containers the fault is meant to stop.
-    - ``removable``: the pods that the fault is expected to take down. Only these can count as evicted by the fault.
-    - ``reading``: locked while a thread reads pods for this fault.
-    - ``judged``: when the fault's outcome was first known. ``finished``: when the outcome was recorded.
+    - ``removable``: the pods that the fault is expected to take down. If any other pod terminates, it is not counted as
+      one of the fault's evictions.
+    - ``reading``: the lock that a thread holds while it reads the pods.
+    - ``judged``: when the fault's outcome became known.
+    - ``finished``: when the outcome was recorded.
     """
 
     held: HeldFault
@@ -148,9 +152,10 @@ class PodWatch(Struct):
             watched.is_injected, watched.is_taken_over = True, watched.is_taken_over or is_new
 
     def due_reads(self, held: HeldFault | None = None) -> list[Callable[[], None]]:
-        """Return a callback for each pending read of pod data. If ``held`` is given, include only that fault's reads.
+        """Return callbacks for the work that is due: starting to watch a fault's pods, or finding their callers.
 
-        This method never blocks. The caller must run every callback, because each one holds a lock until it has run.
+        Pass ``held`` to get the work for that fault only. This method never blocks. It takes a lock for each callback,
+        and only the callback releases it, so be sure to run them all.
         """
         faults = filter(None, [self._faults.get(held.key)] if held else list(self._faults.values()))
         steps = [(watched, self._next_read(watched)) for watched in faults]

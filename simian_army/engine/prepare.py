@@ -70,12 +70,13 @@ def _recovering_groups(context: CheckContext, entry: ConfiguredMonkey, scene: Sc
 
 
 def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
-    """Return the images and revision of each workload under test: the target's workload, and those in ``groups``.
+    """Return the images and revision of each workload that a fault tests.
 
-    The target is omitted if it only routes traffic to those groups, as a Service does.
+    The result covers the target's own workload and the other affected workloads (``groups``). A target such as a
+    Service has no images, so it is left out unless ``groups`` is empty.
 
-    During a rollout, the target's revision is taken from the pod's own revision label. At other times it is the
-    workload's revision number, which is easier to read.
+    The workload's revision number is preferred because it is easy to read. During a rollout, however, pods run
+    different revisions, so the target pod's revision label is used instead.
     """
     own, health = Subject.of(scene.fault.target), scene.health
     if health and health.revision and not health.moving:

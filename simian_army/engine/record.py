@@ -1,6 +1,6 @@
 """Write a run's decisions to the ledger: the selected targets, the denied faults and the faults to inject.
 
-This is step 6 of a monkey's run.
+This is step 6 of a monkey's run (see ``engine.py``).
 """
 
 from __future__ import annotations

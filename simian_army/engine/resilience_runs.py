@@ -85,8 +85,8 @@ class ResilienceRun(Struct):
 class ResilienceRuns(Struct):
     """Runs resilience tests in the background, with one thread for each test pod.
 
-    Each test pod is managed as a fault. When its tests finish, the ``end`` callback (``FaultHolder.end``) ends that
-    fault, which deletes the pod.
+    The engine tracks each test pod like an active fault, and reverting that fault deletes the pod. When a pod's tests
+    finish, its thread calls ``end`` to request the revert.
     """
 
     context: EngineContext
@@ -101,7 +101,7 @@ class ResilienceRuns(Struct):
         start_thread(lambda: self._run(run))
 
     def results(self, updates: Sequence[FaultUpdate]) -> list[AuditEvent]:
-        """Return the ledger events with the final test results for the faults in ``updates``.
+        """Return ledger events that record how the resilience tests ended, for each fault in ``updates``.
 
         Call this after trying to delete the test pods, whether or not the deletion succeeded.
         """

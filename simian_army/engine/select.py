@@ -67,7 +67,7 @@ class Selection(Value):
     - ``due``: the groups that have priority because they have gone too long without a fault.
     - ``exposure``: the current limit on the number of targets, for a monkey that ramps up in stages.
     - ``rates``: each group's average number of faults per run; None if faults are spread evenly over all targets.
-    - ``announced``: if the run is limited to the workloads whose owners were notified, the names of those workloads.
+    - ``announced``: the workloads whose owners were notified in advance. If set, the run targets only these workloads.
     """
 
     candidates: Candidates
@@ -105,7 +105,8 @@ def only_announced(
 ) -> Selection:
     """Restrict the selection to the targets whose owners were notified of this run in advance.
 
-    The number of faults to inject is left unchanged, so that it matches the announcement, which considered all targets.
+    The run still tries to inject the same number of faults. The announcement based that number on the full list of
+    targets, and the run should match the announcement.
     """
 
     def announced_only(proposals: Iterable[Fault | Finding]) -> Iterator[Fault | Finding]:
@@ -120,7 +121,7 @@ def only_announced(
 
 
 def select_by_rules(entry: ConfiguredMonkey, run: Run, candidates: Candidates, rules: RunRules) -> Selection:
-    """Select a run's targets: group by group if fault frequency is set per group, or else from a single pool."""
+    """Select a run's targets. If the monkey has a per-group fault frequency, select from each group separately."""
     # A paced monkey returns a pace even for an empty group, which avoids a slow check of up to 10,000 groups here.
     if not candidates.eligible or pace_of(entry, ()) is None:
         return _select_among_all(entry, run, candidates, rules)

@@ -19,7 +19,7 @@ from simian_army.results.resilience import OpenWeakness, patch_command, read_tes
 def find_weaknesses(
     context: CheckContext, platforms: Mapping[str, Platform], exemptions: Sequence[Json]
 ) -> list[Finding]:
-    """Return the unresolved weaknesses from resilience tests as findings. Deleted workloads are skipped.
+    """Return a finding for each unfixed weakness that resilience tests have revealed. Skip deleted workloads.
 
     Raises:
         LedgerError, PlatformError: the ledger or the workloads cannot be read.

@@ -39,11 +39,11 @@ class DayOptions(Value):
 
     - ``from_step``: the first step to run. If None, resume an interrupted game day if there is one, or start at step 1.
     - ``restart``: whether to abandon an interrupted game day.
-    - ``patience``: how long to wait for a user to confirm the next step. None if the game day is unattended, in which
-      case a halt ends it.
-    - ``stopped_by``: the user to record if the game day is stopped through its ``stop`` event (as with Ctrl-C) rather
-      than by a stop command. If this is empty, the stop is attributed to a shutdown.
-    - ``on_begin``: a callback that receives the game day's ID.
+    - ``patience``: how long to wait for a user to confirm the next step. None means that the game day is unattended, so
+      it ends if fault injection is halted.
+    - ``stopped_by``: the user name to log if the game day is interrupted locally, for example by Ctrl-C. If empty, the
+      interruption is logged as a shutdown.
+    - ``on_begin``: called with the game day's ID when it starts.
     """
 
     from_step: int | None = None
@@ -57,8 +57,8 @@ class DayOptions(Value):
 class RunnerDependencies(Value):
     """The factories that create a game day's step executor and steady-state monitors.
 
-    ``not_reverted`` returns the number of faults that are still active at the end. It is called after the context
-    manager that provided these dependencies (see ``OpenDependencies``) has exited.
+    ``not_reverted`` returns the number of faults that are still active at the end. It must still work after these
+    dependencies have been closed (see ``OpenDependencies``).
     """
 
     executor: Callable[[GameDayLog], StepExecutor]
@@ -87,8 +87,8 @@ class DayLeader(Value):
     ) -> Result:
         """Run a game day to completion, or resume one that a crash interrupted. May be called from any thread.
 
-        Setting the ``stop`` event ends the game day, as Ctrl-C does. Do not share this event between game days, because
-        a stop command also sets it.
+        Set ``stop`` to end the game day, as Ctrl-C does. Give each game day its own ``stop`` event. Otherwise, a user
+        who stops one game day would stop them all.
 
         Raises:
             AlreadyLed: another process is running the game day, or has taken it over.

@@ -30,8 +30,10 @@ class DayLocks(Value):
     """Locks that show whether the process running a game day is still alive.
 
     Each lock is a file in the same directory as ``file``. If the process dies, the lock is released but the file
-    remains. If the ledger is on a database server, ``on_server`` provides a second lock of the same name there, so that
-    other machines can see it.
+    remains.
+
+    Other machines cannot see a file lock. So if the ledger is on a database server, the process also takes a database
+    lock with the same name, using ``on_server``.
     """
 
     file: Path

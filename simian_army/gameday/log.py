@@ -133,7 +133,8 @@ class GameDayLog(Value):
     def start(self, plan: GameDayPlan, first: int = 1, lock: DayStartData | None = None) -> GameDayProgress:
         """Record that a game day is starting at step ``first``.
 
-        ``lock`` identifies the lock that this process holds. Other processes check it to see whether this one is alive.
+        ``lock`` identifies the lock that this process holds, so that others can check whether the process is still
+        alive.
 
         Raises:
             AlreadyLed: another process has just started the game day.
@@ -217,7 +218,10 @@ class GameDayLog(Value):
         self._write(day, ended)
 
     def record_wait(self, day: GameDayProgress, what: str, why: str, until: datetime, code: Code = Code.OTHER) -> None:
-        """Record a wait before the game day's next step, unless a command has arrived since ``day`` was read."""
+        """Record that the game day is waiting to start its next step, and why.
+
+        Do nothing if a user has sent a command since ``day`` was read.
+        """
 
         def wait(now: GameDayProgress) -> GameDayData:
             self.check_leader(now)

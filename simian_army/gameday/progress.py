@@ -38,7 +38,7 @@ PAUSE, GO_ON, SKIP, REPEAT, STOP = ORDERS = ("pause", "go-on", "skip", "repeat",
 """The commands that a game day accepts."""
 
 FOR_TIME, FOR_PERSON, FOR_RESUME = "pause", "person", "halt"
-"""Between steps, a game day may wait for the end of a pause, a user's command, or the end of a halt."""
+"""The reasons why a game day waits between steps: a timed pause, a prompt for confirmation, or a halt."""
 
 
 class Waiting(Value):
@@ -111,7 +111,7 @@ class GameDayProgress(Struct):
     - ``planned``: the steps as they were defined when the game day started or was last resumed.
     - ``by``: who started the game day. ``first``: the step at which it started.
     - ``leader``: the process that is running the game day, or that ran it last.
-    - ``key``: the unique ledger key that prevents a GameDay resource's plan from starting twice.
+    - ``key``: for a GameDay resource, a unique key in the ledger that prevents the same plan from starting twice.
     - ``lock``: the name of the leader's lock. ``is_lock_shared``: the lock is visible to other machines.
     - ``current``: the step that started last. ``wait``: why the next one has not started.
     - ``held_because``: why the next step is waiting for a command even though the plan does not require one.
@@ -226,7 +226,7 @@ def order_text(order: Order) -> str:
 
 
 def state_of(stored: object) -> str:
-    """Return the current name for the stored state of a step or game day. Older versions stored different names."""
+    """Return the state of a step or game day. If it was stored under an old name, return the current name."""
     return STATES.get(str(stored), str(stored))
 
 

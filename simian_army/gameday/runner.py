@@ -48,7 +48,10 @@ class GameDayRunner(Struct):
         self.steps.log.end(self.steps.day, "given up", f"{why}; {not_reverted(left)}" if left else why)
 
     def _earlier_failure(self) -> Ending | None:
-        """Return ``(state, reason)`` for the first step that failed before the game day was interrupted, if any."""
+        """When resuming a game day, check whether any step has already failed.
+
+        Return ``(state, reason)`` for the first failed step, or None if there is none.
+        """
         for number, step in sorted(self.steps.refresh().steps.items()):
             if stored_result(step.state, step.why).word == "failed":
                 self.steps.broken = step.why if step.state == BROKEN else ""
@@ -117,9 +120,9 @@ class GameDayRunner(Struct):
 
 
 def _without_problem(steps: RunningSteps) -> Ending:
-    """Return the final state and reason for a game day that had no problems.
+    """Return ``(final state, summary)`` for a game day in which nothing failed.
 
-    Steps that were skipped or ran in dry-run mode do not count as problems.
+    Some or all of its steps may have been skipped, or run only in dry-run mode.
     """
     day = steps.refresh()
     count, went = len(day.planned), "would go" if day.dry_run else "went"

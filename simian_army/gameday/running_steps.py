@@ -85,8 +85,8 @@ class RunningSteps(Struct):
     - ``day``, ``halts``: the game day's progress and the fleet's halts, as loaded by the last ``refresh``.
     - ``_read``: the last ledger row that ``refresh`` has read.
     - ``is_attended``: a person can decide what to do after a halt, so a halt does not end the game day.
-    - ``stopped_by``: the user who is recorded as stopping the game day if the ``stop`` event is set without a stop
-      command, as with Ctrl-C. If this is empty, the stop is attributed to a shutdown.
+    - ``stopped_by``: the user to name in the result if the game day is interrupted, for example by Ctrl-C. If empty,
+      the result reports a shutdown instead. A stop command carries its own user name.
     - ``running``: the steps that have started and not ended. There are several if steps overlap.
     - ``monitors``: the active steady-state monitors. ``broken``: why a steady state was violated.
     """
@@ -272,7 +272,7 @@ class RunningSteps(Struct):
         return next(((found.state, found.reason) for found in results), None)
 
     def conclude(self, number: int) -> Conclusion:
-        """Finish measuring a steady state after the last fault, and return the verdict on whether it held."""
+        """Finish measuring a steady state after the last fault, and return the result."""
         with suppress(SimianError):  # the last revert may not have been read yet
             self.refresh()
         monitor = self.monitors.pop(number)
@@ -284,9 +284,9 @@ class RunningSteps(Struct):
         return conclusion
 
     def record_harm(self) -> None:
-        """Record a failed outcome for each fault that may have violated the steady state.
+        """After the steady state is violated, record a failure for each fault that could be responsible.
 
-        The suspects are the most recent fault and any others that were still active when it was injected.
+        This includes the most recent fault and any earlier faults that overlapped with it.
         """
         tries = [each for step in self.refresh().steps.values() for each in step.tries]
         faults = [(each.run, fault) for each in tries for fault in self.record(each).injected]
@@ -365,10 +365,10 @@ class RunningSteps(Struct):
         return self.stopped(f"during step {number}") if self.stop.is_set() else self.steady_state_problem()
 
     def _drop_steady_state(self, number: int) -> Ending | None:
-        """Stop monitoring the steady state of a step that ended without a result.
+        """Stop the steady-state probes for a step that ended without a result.
 
-        If a steady state was violated, return ``(final state, reason)``. Otherwise return None, even if the measurement
-        was inconclusive.
+        If the steady state was violated, the game day must end, so return its final state and the reason. If the probes
+        passed or were inconclusive, return None.
         """
         problem = self.end_steady_state(number)
         return problem if self.broken else None

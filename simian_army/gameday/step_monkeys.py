@@ -59,11 +59,12 @@ def entry_for_request(monkeys: Monkeys, request: Json) -> ConfiguredMonkey:
 
 
 def entry_of_held_fault(monkeys: Monkeys, name: str, kind: str) -> ConfiguredMonkey | None:
-    """Rebuild the ad hoc monkey that a game day step or `simian test` used to inject a fault that is still active.
+    """Recreate the temporary monkey that injected an active fault.
 
-    Such a monkey is not in the configuration, so it is rebuilt from the monkey ``name`` and fault ``kind`` in the
-    ledger. Return None if the fault came from a configured monkey, even one that a game day step ran, or if a step's
-    fault kind is no longer available.
+    Game day steps and `simian test` can create monkeys that are not in the configuration. Recreating one requires only
+    its ``name`` and the ``kind`` of fault, both of which are in the ledger.
+
+    Return None if the monkey is a configured one, or if the step's fault kind is no longer available.
     """
     if name == BY_COMMAND:
         return entry_for_test(monkeys.kinds)

@@ -75,8 +75,8 @@ def step_of(data: Mapping[str, Any]) -> Step:
 class GameDayPlan(Value):
     """A complete game day. ``digest`` is the SHA-256 of its file.
 
-    If the plan comes from a GameDay resource, ``file`` is only a display name, and a unique ``key`` is recorded in the
-    ledger so that the game day cannot start twice.
+    A plan can also come from a GameDay resource. In that case, ``file`` is only a display name, and ``key`` prevents
+    the game day from starting twice, because the ledger accepts each key only once.
     """
 
     name: str

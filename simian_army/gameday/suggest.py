@@ -59,14 +59,15 @@ A denial from any other guard also counts as temporary if its suggested fix is t
 PROTECTS = QuorumGuard.name
 """The name of the one guard whose denials are worth demonstrating in a game day.
 
-A quorum denial shows that the workload is protected, so the fault is still suggested, with a denial as the expected
-result. If another guard also denies the fault, it is left out, unless that denial is temporary or due to the budget.
+Denied faults are normally not suggested. But a denial by the quorum guard shows that the workload is protected, so the
+fault is suggested as a step that expects to be denied. This applies only if no other guard objects, ignoring the budget
+and any temporary denials.
 """
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")
-"""Faults that are suggested even if the quorum guard denies them. Such a step tests the guard itself.
+"""These faults are suggested even if the quorum guard would deny them, to show that the guard protects the workload.
 
-Other faults that this guard denies are added only if the game day would have fewer than ``FEWEST_STEPS`` steps.
+Other faults are used for this purpose only if the game day would otherwise have fewer than ``FEWEST_STEPS`` steps.
 """
 
 RELATED = {
@@ -202,9 +203,11 @@ def _read_surroundings(platform: Platform, workload: Target) -> WorkloadContext:
 class _Answers(Value):
     """The guards' verdicts on each candidate step, as `simian why` would report them.
 
-    A step can inject its fault directly, or run a configured monkey that injects the same kind of fault. ``answers``
-    holds the verdicts for direct injection. ``monkeys`` holds the verdicts for configured monkeys, but only for those
-    that have steady-state probes. Both are keyed by fault kind.
+    A step can inject its fault in two ways. Each has its own verdicts, keyed by fault kind:
+
+    - ``answers``: the step injects the fault directly.
+    - ``monkeys``: the step runs a configured monkey that injects the fault. Only monkeys that have steady-state probes
+      and need no approval are considered.
     """
 
     answers: Mapping[str, MonkeyAnswer]
@@ -249,10 +252,10 @@ def _entry(monkeys: Monkeys, step: Step, scope: str) -> ConfiguredMonkey:
 
 
 def _choose(possible: Sequence[SuggestedStep], answers: _Answers) -> tuple[list[SuggestedStep], dict[str, str]]:
-    """Return the steps to suggest, and the reason why each rejected fault kind was left out.
+    """Choose the steps for a suggested game day. Return ``(steps, {omitted fault kind: reason})``.
 
-    A step qualifies if the guards allow it. A step that the quorum guard denies may also be chosen, to demonstrate that
-    the workload is protected.
+    A step is normally omitted if a guard permanently denies its fault. The exception is the quorum guard, which ensures
+    that enough pods stay ready. A step that it denies may be included to show that this protection works.
     """
     steps: list[SuggestedStep] = []
     others: list[SuggestedStep] = []

@@ -1,4 +1,4 @@
-"""Suggest game day steps for the AWS resources that match a given name, which may be of several kinds."""
+"""Look up AWS resources by name, and suggest game day steps for them."""
 
 from __future__ import annotations
 

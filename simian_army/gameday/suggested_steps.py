@@ -65,7 +65,7 @@ def find_readable(platform: Platform, selector: Selector) -> Sequence[Target]:
     try:
         return platform.find(selector)
     except PlatformError as error:
-        warn("cannot list these targets, so no steps are suggested for them", about=selector.kind, why=str(error))
+        warn("omitting some suggested steps: cannot list their targets", about=selector.kind, why=str(error))
         return ()
 
 

@@ -53,8 +53,8 @@ class Waiter(Struct):
     def _halt(self) -> Halt | None:
         """Return the halt (emergency stop) that is keeping the game day waiting, or None.
 
-        A halt blocks the game day until it has been lifted and a user has sent the continue command. An unattended game
-        day has no user to send that command, so this method returns None unless the game day is already paused.
+        To resume after a halt, a user must lift the halt and then send the continue command. An unattended game day has
+        no such user, so it does not wait unless it was already paused.
         """
         steps, day = self.steps, self.steps.day
         if day.dry_run or not (steps.is_attended or day.held_because):
@@ -62,7 +62,7 @@ class Waiter(Struct):
         return steps.halts.in_force(day) or steps.halts.since(day.released_at)
 
     def _end_halted(self) -> Ending | None:
-        """After a halt, end the running steps and revert their faults, so that no fault is active during the wait."""
+        """After a halt, end the running steps and revert their faults. No fault may stay active while we wait."""
         steps = self.steps
         halted = next((step for step in steps.day.steps.values() if step.is_due and step.state == HALTED), None)
         halt = str(self._halt() or (f"step {halted.number} was halted" if halted else ""))

@@ -31,8 +31,8 @@ class Baseline(Value):
     """A metric's normal behaviour, measured before the fault on both the affected and unaffected pods or instances.
 
     - ``typical``: the median difference between the two groups.
-    - ``length``: how many consecutive samples of that difference must be averaged to get one statistically independent
-      sample.
+    - ``length``: how many consecutive differences to average together. Neighbouring samples are correlated, but
+      averages of this many can be treated as independent.
     - ``usual``, ``worst``: the median and the worst value in the unaffected group.
     - ``usual_length``: like ``length``, but for the unaffected group's own values.
     - ``problem``: why the two groups cannot be compared on this metric; empty if they can.
@@ -70,7 +70,8 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
     problem = ""
     if rules.planned // length < needed:
         problem = (
-            f"consecutive samples are correlated, so at least {needed * length} are needed ({rules.planned} planned)"
+            f"at least {needed * length} samples are needed because consecutive samples are correlated, but the "
+            f"comparison would collect only {rules.planned}"
         )
     elif abs(typical) > (allowed := margin(metric) / 2):
         means = [difference(metric, a, u) for a, u in paired_means(affected, unaffected, length)]

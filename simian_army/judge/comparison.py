@@ -41,9 +41,9 @@ class ComparisonSettings(Value):
     - ``every``: seconds between samples.
     - ``control``: the names of the pods or instances to use as the control group. If this is empty, the rest of the
       target's group is used.
-    - ``undecided``: the names of metrics with no configured ``role``, the setting that decides whether a metric alone
-      can fail the comparison. If such a metric's query returns several series, each series counts towards the overall
-      score, but none can cause the comparison to fail on its own.
+    - ``undecided``: the names of the metrics for which the user set no ``role``. If one of them has several time
+      series, each series gets the role ``scored``: it counts towards the score, but cannot fail the comparison on its
+      own.
     - ``recovery_limit``: how many seconds the metrics may take to return to their baseline after the fault.
     """
 
@@ -87,9 +87,9 @@ class RunComparison(Struct):
     """Compares affected pods or instances with unaffected ones before, during and after a run's faults.
 
     - ``affected``: the names of the pods or instances that each fault affects, by target ID.
-    - ``group``: the names of all pods or instances in the targets' groups.
+    - ``group``: the names of all pods or instances in the targeted workloads, whether affected or not.
     - ``until``: when the fault ended, as Unix time.
-    - ``resumed``: the start of the first sample after the fault.
+    - ``resumed``: when sampling resumed after the fault, as Unix time.
     - ``fine``, ``detail``, ``score``: whether the latest check passed (None if unknown), its message and its score.
     """
 
@@ -108,9 +108,9 @@ class RunComparison(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add_fault(self, target: Target, others: Sequence[Target], group: Sequence[Target]) -> None:
-        """Register a fault, so that its ``target`` and the ``others`` in its blast radius count as affected.
+        """Add a fault's target to the affected group, along with any other resources that it affects (``others``).
 
-        ``group`` lists the pods or instances in the target's group. By default, those that are not affected form the
+        ``group`` lists all the pods or instances in the target's workload. By default, the unaffected ones form the
         control group.
         """
         self.affected[target.id] = [target.name, *(other.name for other in others)]
@@ -188,7 +188,7 @@ class RunComparison(Struct):
         self.detail = "; ".join(problems) or "the groups are comparable"
 
     def _judge_harm(self, groups: Sequence[Members], now: float) -> None:
-        """Check new metric samples for a regression. Skip a sample if its time interval ends after the fault does."""
+        """Check new metric samples for a regression, ignoring any that extend past the end of the fault."""
         end = min(now - self.reader.source.delay, self.until)
         for time, affected, unaffected in self.reader.read_new(groups, end):
             interim = self.judge.add_sample(affected, unaffected)
@@ -249,7 +249,10 @@ class RunComparison(Struct):
         return self.recovery.reason if self.recovery else "no samples after the fault"
 
     def _with_recovery(self, judgement: Judgement) -> Judgement:
-        """Add whether the metrics recovered after the fault. A failed or unverified recovery downgrades the verdict."""
+        """Return ``judgement``, updated to show whether the metrics recovered after the fault.
+
+        If they did not, the verdict becomes "fail". If recovery could not be verified, a "pass" becomes "inconclusive".
+        """
         if self.until == math.inf:
             return judgement
         text = self._recovery_text()

@@ -34,8 +34,8 @@ CAUTION = 2.0
 ENDED, ENDED_SHARE = 4, 0.05
 """The thresholds for concluding that the affected group has stopped reporting data.
 
-The series must end with a gap that covers at least ``ENDED`` samples and at least ``ENDED_SHARE`` of its length. A
-shorter gap may only mean that the data is delayed.
+Count the samples at the end of the series in which only the control group has data. There must be at least ``ENDED`` of
+them, and they must make up at least ``ENDED_SHARE`` of all samples. With fewer, the data may just be late.
 """
 
 Pairs: TypeAlias = Sequence[tuple[float, float]]
@@ -77,7 +77,7 @@ def conclude_metric(
     pairs = _pairs(metric, affected, unaffected, length)
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
-        alike = f", because correlated samples are averaged in blocks of {length}"
+        alike = f", because the samples are correlated and every {length} of them count as one"
         reason = f"too few samples: found {len(differences)}, but need {FEWEST * length}{alike if length > 1 else ''}"
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)
@@ -89,10 +89,10 @@ def conclude_metric(
 
 
 def _describe_idle(metric: Metric, affected: Series, unaffected: Series, present: int) -> str:
-    """Return a message if the metric is almost always 0 in both groups, which makes a decrease impossible to detect.
+    """Check whether a metric is 0 so often in both groups that a decrease could not be detected.
 
-    This applies only if lower values are worse, as with throughput, and the threshold is a percentage. Return
-    an empty string if there is no problem.
+    Return an explanation if so, and an empty string otherwise. The check applies only if the threshold is a percentage
+    and lower values are worse, as with throughput.
     """
     busy = sum(bool(a or u) for a, u in zip(affected, unaffected, strict=True) if is_number(a) and is_number(u))
     if metric.worse == "higher" or metric.absolute is not None or busy >= min(FEWEST, present):
@@ -124,10 +124,10 @@ def _differences(metric: Metric, pairs: Pairs) -> list[float]:
 
 
 def _compare(metric: Metric, pairs: Pairs, result: MetricResult) -> tuple[MetricResult, str]:
-    """Test the paired samples against the threshold.
+    """Decide whether the affected group is worse than the control group by more than the metric's threshold.
 
-    Return the result and, if the confidence interval is too wide for a verdict, a description of the estimated
-    difference.
+    Return ``(result, estimate)``. If the data is too uncertain for a verdict, ``estimate`` describes the likely
+    difference. Otherwise, it is empty.
     """
     limit, differences = margin(metric), _differences(metric, pairs)
     found = interval(differences, limit)
@@ -166,10 +166,10 @@ def _chance_of_sign(differences: Sequence[float], limit: float) -> float:
 
 
 def _doubt(metric: Metric, pairs: Pairs, result: MetricResult) -> MetricConclusion:
-    """Retest a metric that appears to have regressed, and return the result with its p-value.
+    """Double-check an apparent regression with a stricter test, and return the result with its p-value.
 
-    Among many metrics, the worst one often looks bad only because its autocorrelation was underestimated. To allow for
-    that, the caller must average ``pairs`` over longer periods than in the first test.
+    When many metrics are compared, one often looks bad only because correlated samples were treated as independent. To
+    reduce that risk, the caller builds ``pairs`` by averaging the samples in larger blocks where possible.
     """
     limit, differences = margin(metric), _differences(metric, pairs)
     busy = _busy(differences, pairs)

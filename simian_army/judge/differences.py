@@ -1,4 +1,4 @@
-"""Compute and format the difference between the affected group and the control group in each metric sample."""
+"""Calculate how much a metric differs between the affected and control groups, and describe the result in words."""
 
 from __future__ import annotations
 
@@ -132,9 +132,10 @@ def describe_change(metric: Metric, change: float, detail: str, allowed: float |
 
 
 def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
-    """Return a message if zero values make a percentage threshold unusable, or else an empty string.
+    """Explain why the metric's percentage threshold cannot be used, or return an empty string if there is no problem.
 
-    This is the case if the unaffected pods or instances often report 0 while the affected ones do not.
+    A percentage change from 0 is undefined. This matters if the control group often reports 0 while the affected group
+    does not.
     """
     count = sum(bool(a) and u == 0 for a, u in zip(affected, unaffected, strict=False))
     if metric.absolute is not None or count * 4 <= len(affected):

@@ -1,8 +1,10 @@
 """Detect a regression that affects only some of the samples, because it starts late or comes in bursts.
 
-A test over all samples dilutes such a regression, and mistakes the sudden change in level for autocorrelation. This
-module finds the worst stretch of samples (Page's CUSUM) and compares it with the noise of the other samples. Its
-constants are calibrated by simulation: run ``python -m benchmarks.rollouts`` after changing them.
+A test over all samples can miss such a regression: the healthy samples hide it, and the sudden jump looks like
+autocorrelation. This module therefore finds the worst range of consecutive samples, using Page's CUSUM algorithm. It
+then checks whether that range stands out from the noise in the other samples.
+
+The constants are calibrated by simulation. Run ``python -m benchmarks.rollouts`` after changing them.
 """
 
 from __future__ import annotations
@@ -21,26 +23,27 @@ This rules out a single spike, which spans four samples if ``rate(...[1m])`` is 
 """
 
 MIN_EXCESS = 60.0
-"""A temporary regression (an episode) is reported only if its severity adds up to at least this value.
+"""The minimum score at which a temporary regression is reported. This filters out stray errors when traffic is low.
 
-Each sample contributes the amount by which it exceeds the metric's threshold, measured in multiples of that threshold.
-For example, 20 samples at 4 times the threshold give 20 * (4 - 1) = 60. This minimum filters out occasional errors at
-low traffic.
+The score combines how long the regression lasts with how far it exceeds the metric's threshold. For example, 20 samples
+at 4 times the threshold score 20 * (4 - 1) = 60.
 """
 
 REFERENCE = 2.0
-"""The reference value of the CUSUM algorithm, as a multiple of the metric's threshold.
+"""The cut-off used to find the worst range of samples, as a multiple of the metric's threshold.
 
-Samples above this value count towards a temporary regression (an episode), and samples below it count against one.
+A sample above the cut-off raises a range's score, and a sample below it lowers the score. In the CUSUM algorithm, this
+is called the reference value.
 """
 
 MIN_PRIOR, MAX_PRIOR = 5.0, 15.0
 """Bounds on the initial estimate (prior) of a metric's standard deviation, as multiples of the metric's threshold."""
 
 PRIOR_SAMPLES = 8
-"""The initial estimate (prior) of a metric's standard deviation carries as much weight as this many samples.
+"""The weight of the prior when estimating a metric's noise, expressed as a number of samples.
 
-The prior is combined with the measured samples, so that noise is not underestimated in a short, quiet series.
+A short series can look steady by chance. To avoid underestimating its noise, the measured variance is averaged with a
+rough initial guess (the prior).
 """
 
 SAMPLES_PER_INDEPENDENT = 9
@@ -50,10 +53,10 @@ An episode is too short for its autocorrelation to be measured, so this value as
 """
 
 CANDIDATES = 100
-"""The number of independent time ranges that a search for a regression is assumed to test.
+"""Roughly how many independent time ranges there are in two hours of samples.
 
-Testing many ranges makes a false positive more likely, so the significance level is divided by this number (Bonferroni
-correction). Two hours of samples contain roughly this many independent ranges.
+The more ranges we search for a regression, the more likely we are to get a false positive. To compensate, we divide the
+significance level by this number (Bonferroni correction).
 """
 
 
@@ -77,8 +80,8 @@ def find_episode(differences: Sequence[float], margin: float, threshold: float) 
 def _worst_run(values: Sequence[float]) -> slice:
     """Return the range of consecutive samples that shows the worst regression.
 
-    ``values`` are in multiples of the largest change that the metric allows. The worst range has the largest sum of
-    ``value - REFERENCE``.
+    ``values`` are scaled so that 1 is the metric's threshold. Each sample scores ``value - REFERENCE``, and the range
+    with the highest total is the worst.
     """
     worst, largest, start, total = slice(0, 0), 0.0, 0, 0.0
     for end, value in enumerate(values, 1):
@@ -91,7 +94,11 @@ def _worst_run(values: Sequence[float]) -> slice:
 
 
 def _noise(inside: Sequence[float], outside: Sequence[float]) -> float:
-    """Estimate the noise (standard deviation) in a metric, excluding the effect of the suspected regression."""
+    """Estimate how much a metric normally varies, as a standard deviation.
+
+    ``inside`` holds the samples from a suspected regression, and ``outside`` holds the rest. The regression itself is
+    not counted as noise.
+    """
     # Only drops count, because rate() turns the onset into a series of rises. At an autocorrelation of 0.8, the
     # standard deviation is about 2.5 times their upper quartile.
     drops = [before - after for before, after in pairwise(inside)]

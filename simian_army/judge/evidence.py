@@ -26,8 +26,9 @@ def evidence(samples: int, worse: int) -> float:
     The margin is the largest difference that the metric allows. The null hypothesis is that a sample exceeds the margin
     with a probability of at most 1/2.
 
-    For n samples of which s are worse, this is the sum of C(n+1, i) for i from 0 to s, divided by (n+1) C(n, s): the
-    likelihood ratio, averaged over all probabilities above 1/2.
+    The result is the likelihood ratio, averaged over all probabilities above 1/2. With n = ``samples``, that is:
+
+    ``sum(comb(n + 1, i) for i in range(worse + 1)) / ((n + 1) * comb(n, worse))``
     """
     term = 1 / (samples + 1 - worse)
     total = 0.0
@@ -38,7 +39,7 @@ def evidence(samples: int, worse: int) -> float:
 
 
 def samples_needed(threshold: float) -> int:
-    """Return the minimum number of samples needed for the statistical evidence to reach ``threshold``."""
+    """Return the minimum number of samples needed to prove a regression, given the evidence ``threshold``."""
     return next(n for n in count(1) if evidence(n, n) >= threshold)
 
 

@@ -49,10 +49,10 @@ def interval(differences: Sequence[float], margin: float, error: float = 0.01) -
 
 @lru_cache(maxsize=1024)
 def limit_rank(count: int, error: float) -> int:
-    """Return the position of the confidence limit among the sorted pairwise means (Walsh averages) of the samples.
+    """Return the rank k for which the k-th smallest Walsh average is the lower bound of the confidence interval.
 
-    ``count`` is the sample size, and ``error`` is the allowed error rate. Return 0 if the sample is too small to
-    achieve that rate.
+    The Walsh averages are the means of all pairs of samples. ``count`` is the number of samples, and ``error`` is the
+    allowed error rate. Return 0 if there are too few samples to achieve that rate.
     """
     low, high = 0, count * (count + 1) // 2
     while low < high:
@@ -88,10 +88,10 @@ def _distribution(count: int) -> tuple[float, ...]:
 
 
 def chance_of_mean(values: Sequence[float], limit: float) -> float:
-    """Return the p-value of a one-sided t-test that the mean exceeds the limit.
+    """Test whether the mean of ``values`` exceeds ``limit``, using a one-sided t-test. Return the p-value.
 
-    With few samples, this p-value can be much smaller than a rank test's, because the t-test uses each sample's
-    distance from the limit.
+    Unlike a rank test, a t-test considers how far each value is from the limit. With few samples, it can therefore give
+    a much smaller p-value.
     """
     count, mean = len(values), sum(values) / len(values)
     spread = math.hypot(*(value - mean for value in values)) / math.sqrt(count)

@@ -68,8 +68,8 @@ class Judge:
         Return the reasons why they cannot be compared, or an empty sequence if they can. Pass one series per metric,
         with at least 30 and preferably 60 samples.
 
-        This also estimates each metric's autocorrelation and its usual value in the unaffected group. Without this
-        step, the judge cannot detect a fault that spreads to that group.
+        This also estimates each metric's autocorrelation, and its normal value in the control group. That value is
+        needed later, to detect whether the fault harms the control group too.
         """
         to_stop = max(FEWEST, samples_needed(self.threshold))
         for track, a, u in zip(self._tracks, affected, unaffected, strict=True):
@@ -115,8 +115,8 @@ class Judge:
     def add_sample_after(self, affected: Series, unaffected: Series) -> Recovery:
         """Add one sample of each metric from after the fault, and return the recovery state.
 
-        Every metric that can fail the comparison on its own must recover. If the fault was stopped because the
-        comparison's overall score was too low, all metrics that regressed must recover too.
+        Normally, only the metrics with the role ``guard`` have to recover. If the fault was stopped because of a low
+        overall score, every metric that regressed has to recover too.
         """
         if self._recoveries is None:
             worse = self._worse_now() if self._stop and self._stop.cause == "score" else set()
@@ -144,9 +144,9 @@ class Judge:
         return max(len(self._recoveries or self._deciding), 1) / self.rules.false_stops
 
     def evidence(self) -> list[float]:
-        """Return the evidence of harm so far for each metric, as an E-value. Larger values mean stronger evidence.
+        """Return each metric's current E-value. The higher the value, the stronger the evidence of a regression.
 
-        The fault is stopped when a metric with the role ``guard`` reaches ``threshold``.
+        If a metric has ``role: guard``, the fault is stopped as soon as its E-value reaches ``threshold``.
         """
         return [track.evidence for track in self._tracks]
 
@@ -188,9 +188,10 @@ def judge_series(
 ) -> Judgement:
     """Compare time series that have already been collected, such as those from files. Pass one series per metric.
 
-    The series in ``affected`` and ``unaffected`` must all have the same length. ``before`` holds the two groups' series
-    from before the fault or release, and these must also be equal in length. Gaps do not stop the comparison,
-    but a metric that has too many gaps is treated as missing.
+    All series in ``affected`` and ``unaffected`` must have the same length. ``before`` is an optional baseline: an
+    ``(affected, unaffected)`` pair from before the fault or release. Its series must match each other in length.
+
+    Gaps in the data do not stop the comparison, but a metric with too many gaps is treated as missing.
     """
     samples = max(map(len, affected), default=0)
     judge = Judge(metrics, replace(rules or Rules(), planned=samples, gap=sys.maxsize))
@@ -273,8 +274,8 @@ def _fails_alone(result: MetricResult) -> bool:
 def _importance(pair: tuple[Metric, MetricResult]) -> tuple[bool, bool, float]:
     """Return a sort key that is highest for the worst regression.
 
-    A metric ranks highest if it alone makes the comparison fail, and lowest if its role is ``info``. Ties are broken by
-    the size of the change relative to the metric's threshold.
+    Metrics that are bad enough to fail the whole comparison rank highest, and informational metrics rank lowest. Within
+    each rank, metrics are ordered by how much they changed relative to their thresholds.
     """
     metric, result = pair
     times = math.inf  # an increase from 0 has no ratio

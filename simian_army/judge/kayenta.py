@@ -1,7 +1,7 @@
 """The rules of Kayenta's NetflixACAJudge, for users who migrate from Spinnaker and want the same results.
 
-Kayenta compares two unpaired samples and ignores timestamps. It therefore needs more data than Simian Army's own judge,
-and must not be run repeatedly during a fault.
+Kayenta ignores timestamps, so it cannot pair up values that were measured at the same time. It therefore needs more
+data than Simian Army's own judge. Do not use these rules for repeated checks during a fault.
 
 This module follows spinnaker/kayenta (Apache License 2.0) at commit a69573be. It computes confidence limits exactly,
 whereas Kayenta approximates them to within 0.0001.

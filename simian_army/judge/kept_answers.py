@@ -25,7 +25,7 @@ KEEP_AGAIN = timedelta(minutes=5)
 class KeptAnswers(Value):
     """Stores the verdicts of a release comparison, to detect regressions that accumulate over several releases.
 
-    ``name`` is the comparison's name in simian.yaml. ``open_store`` is a function that opens a release history by name.
+    ``name`` identifies the comparison in simian.yaml. ``open_store`` opens the store that holds its past results.
     """
 
     name: str
@@ -61,9 +61,9 @@ class KeptAnswers(Value):
         return replace(compared, judgement=totals.judgement, losses=totals.losses)
 
     def accept(self, releases: Releases, namespace: str = "") -> str:
-        """Make the older of the two ``releases`` the baseline for measuring cumulative regressions.
+        """Make the older of the two ``releases`` the new baseline, and return its name in the history.
 
-        Return the name under which that release is stored in the history.
+        From now on, only the regressions since that release are added up.
 
         Raises:
             UsageError: the release is not in the history.
@@ -78,10 +78,10 @@ class KeptAnswers(Value):
         return old
 
     def _store(self, releases: Releases, namespace: str) -> HistoryStore:
-        """Open the store that holds past comparison results for these releases.
+        """Open the history of past comparisons for these releases.
 
-        If the releases have generic names, such as ``web-canary`` and ``web-stable``, each workload gets its own
-        store.
+        Names such as ``web-canary`` and ``web-stable`` identify a workload rather than a version. With such names, each
+        workload has a separate history.
         """
         name = f"{self.name} in {namespace}" if namespace else self.name
         return self.open_store(f"{name}/{releases[1]}" if has_role(releases) else name)

@@ -19,9 +19,9 @@ Verdict: TypeAlias = Literal["pass", "fail", "inconclusive"]
 Series: TypeAlias = Sequence[float | None]
 
 PROVES_HARM: frozenset[StopCause] = frozenset({"harm", "limit", "score"})
-"""A fault is considered harmful if its metric comparison is stopped early for one of these reasons.
+"""If a metric comparison stops early for one of these reasons, the fault is considered harmful.
 
-The other reasons, missing data and a degraded control group, do not prove harm.
+A comparison can also stop because data is missing or the control group is degraded. Neither of those proves harm.
 """
 
 
@@ -133,9 +133,9 @@ class MetricResult(Value):
       autocorrelation.
     - ``affected``, ``unaffected``: the measurements over time. They are included only if the metric has regressed or
       can fail the comparison on its own. None means no data.
-    - ``evidence``: the statistical evidence of harm (an E-value) after each measurement. 1 is neutral, and reaching
-      ``Judgement.threshold`` ends the fault. Values are None before and after the fault, and the sequence is empty when
-      releases are compared.
+    - ``evidence``: an E-value for each measurement, which shows how strongly the data so far points to harm. A value of
+      1 is neutral. The fault is ended if the value reaches ``Judgement.threshold``. Measurements from before or after
+      the fault have None. The field is empty when releases are compared.
     """
 
     name: str
@@ -170,7 +170,7 @@ class Judgement(Value):
     - ``start``: the Unix time of each metric's first measurement. Measurements cover the time before, during and after
       the fault.
     - ``every``: the seconds between measurements.
-    - ``threshold``: the fault is stopped when the ``evidence`` of a metric with the role ``guard`` reaches this value.
+    - ``threshold``: how much ``evidence`` of a regression it takes to stop the fault. Applies to ``guard`` metrics.
     - ``omitted``: the number of metrics left out of ``metrics``, because they passed or others were worse.
     - ``recovered``: how many seconds the affected pods or instances took to return to their baseline; None if they did
       not return or the time is unknown. ``recovery`` describes the recovery in words, unless ``reason`` already does.

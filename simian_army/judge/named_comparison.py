@@ -1,7 +1,7 @@
-"""Run a comparison defined in simian.yaml: judge a new release against the old one on the metrics collected so far.
+"""Compare a new release with the old one, using a comparison defined in simian.yaml and the metrics collected so far.
 
-The time at which the new release started is inferred from its metrics, so every process returns the same result for the
-same request.
+No process has to remember when the new release started, because that time is inferred from the metrics. Any process can
+therefore handle a request and return the same result.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ A larger comparison would take so long that the client waiting for the verdict w
 """
 
 GAP = 4
-"""After a gap of this many samples, any further data is treated as a new release that reuses the same name."""
+"""How many samples in a row must be missing before a release is assumed to have stopped.
+
+If data appears again under the same name, it is treated as a new release.
+"""
 
 _STRING = r'"(?:\\.|[^"\\])*"?'  # an unclosed string also matches, which keeps the search linear
 
@@ -40,9 +43,8 @@ _STRING = r'"(?:\\.|[^"\\])*"?'  # an unclosed string also matches, which keeps 
 class ComparisonRequest(Value):
     """A request to compare two releases during a rollout.
 
-    ``attempt_began`` is the Unix time at which this rollout attempt started, and ``step_began`` is when its current
-    step started. A ``fail`` verdict can be based on any of the attempt's samples, but a ``pass`` must be based on those
-    of the current step.
+    ``attempt_began`` and ``step_began`` are the Unix times at which this rollout attempt and its current step started.
+    Any samples since ``attempt_began`` can fail the release, but only those since ``step_began`` count towards a pass.
     """
 
     releases: Releases
@@ -155,9 +157,9 @@ class NamedComparison(Value):
     def _running(self, found: Sequence[ByLabels], count: int) -> list[bool]:
         """Return, for each sample, whether the release was running.
 
-        A non-zero value proves that the release was running, but a zero may come from a fallback such as
-        ``or vector(0)``. If all values are zero, the release is considered running only if the queries without a
-        fallback (see ``_witnesses``) all returned data.
+        Any non-zero value means yes. Zeros are ambiguous, because a query with a default such as ``or vector(0)``
+        returns zero even when nothing is running. If all values are zero, the answer is yes only if every query without
+        such a default returned data (see ``_witnesses``).
         """
         witnesses = [found[number] for number in self._witnesses()]
 
@@ -169,7 +171,7 @@ class NamedComparison(Value):
         return [is_running(n) for n in range(count)]
 
     def _witnesses(self) -> list[int]:
-        """Return the indexes of the queries that show whether a release is running: they have no data otherwise."""
+        """Return the indexes of the queries that have data only while a release is running."""
         source, numbers = self.settings.source, range(len(self.settings.metrics))
         exact = [n for n in numbers if not (source.texts and _has_fallback(source.texts[n]))]
         always = [n for n in exact if not source.missing or source.missing[n] is None]

@@ -1,9 +1,11 @@
 """Compare two releases as their samples arrive, for a caller that polls until the result is conclusive.
 
-A confidence interval that is checked once is right 99 times out of 100, but repeated checks inflate the false-positive
-rate. Each metric is therefore judged by an E-value, a measure of evidence that stays valid however often it is checked.
-For example, a metric that has not regressed has at most a 1 in 100 chance of ever reaching an E-value of 100. The
-E-value is the t-statistic mixed over effect sizes (Lai 1976; one-sided as in Wang and Ramdas 2024).
+Checking an ordinary confidence interval on every poll would inflate the false-positive rate. Each metric is therefore
+judged by an E-value, a measure of evidence that stays valid however often it is checked. For example, a metric that has
+not regressed has at most a 1 in 100 chance of ever reaching an E-value of 100.
+
+The E-value is the likelihood ratio of the t-statistic, averaged over possible effect sizes (Lai 1976). We use the
+one-sided version from Wang and Ramdas (2024).
 
 A regression that affects only some of the samples is detected by ``episodes.py``.
 
@@ -29,12 +31,12 @@ FALSE_FAILS = 0.005
 """The accepted probability of failing a release whose metrics are all within their thresholds."""
 
 FALSE_PASSES = 0.05
-"""The acceptable probability of missing a regression that is at least ``RULED_OUT`` times the metric's threshold."""
+"""The accepted risk of missing a large regression. "Large" means at least ``RULED_OUT * threshold``."""
 
 RULED_OUT = 3.0
-"""A metric passes once the data rules out a regression as large as its threshold multiplied by this factor.
+"""A metric passes once we are confident that any regression is less than three times the allowed amount.
 
-Ruling out a regression as small as the threshold itself would take hours of data.
+With a factor of 1, reaching that confidence would take hours of data.
 """
 
 EFFECTS = (1.0, 4.0)
@@ -65,7 +67,7 @@ def _decide(metric: Metric, new: Series, old: Series, rules: Rules, threshold: f
     conclusion = conclude_metric(metric, new, old, rules, 1)
     result = conclusion.result
     if (past := _past_limit(metric, new)) is not None:
-        reason = f"reached {past:.3g} in the affected group in two consecutive samples; the limit is {metric.limit:g}"
+        reason = f"reached {past:.3g} for two consecutive samples in the affected group; the limit is {metric.limit:g}"
         is_fatal = result.status == "harmed" and conclusion.is_past_fatal
         return replace(result, status="harmed", reason=reason, is_fatal=is_fatal)
     pairs = [pair for pair in zip(new, old, strict=True) if difference(metric, *pair) is not None]

@@ -18,7 +18,8 @@ class Track:
     - ``baseline``: the metric's behaviour before the fault. If it is None, samples are assumed to be independent.
     - ``without_data``: the number of consecutive samples with no data.
     - ``past_limit``: the number of consecutive samples that exceeded the metric's hard limit.
-    - ``harm``: why the metric failed early. If this is empty, a final test over all samples decides the result.
+    - ``harm``: a description of any harm detected while samples were still arriving. If it is empty, a final test over
+      all samples decides the result.
     """
 
     def __init__(self, metric: Metric) -> None:

@@ -24,9 +24,10 @@ USUAL = Allowance()
 """The default threshold, which allows a 10 % increase."""
 
 NOTHING = "nothing"
-"""The text shown in place of a threshold when a metric uses the defaults of Kayenta, Spinnaker's canary judge.
+"""The text that the results table shows when a metric is not allowed to get worse at all.
 
-With those settings, any statistically significant regression fails the metric.
+This applies to metrics that use the default settings from Kayenta (Spinnaker's canary analysis service), where any
+statistically significant regression is a failure.
 """
 
 FEW = 4
@@ -42,8 +43,8 @@ Larger comparisons therefore allow one metric in 5 to be inconclusive, which giv
 class Compared(Value):
     """A comparison's data and result. ``metrics`` are in the same order as in the judgement.
 
-    ``losses`` holds the regressions accumulated over several releases, and is None unless a history is stored.
-    ``preset`` names the metrics that have no configured threshold and are judged with Kayenta's preset values.
+    - ``losses``: the regressions that have built up over several releases; None if there is no release history.
+    - ``preset``: the metrics that have no configured threshold, and so use the Kayenta preset.
     """
 
     measured: Measured
@@ -59,9 +60,12 @@ class Compared(Value):
 
 
 class Row(Value):
-    """One metric's row in the results table. ``affected`` and ``unaffected`` are the new and old releases' medians.
+    """One metric's row in the results table.
 
-    ``allowed`` is the metric's threshold, and ``loss`` is its total change over successive releases.
+    - ``affected``: the median for the new release.
+    - ``unaffected``: the median for the old release.
+    - ``allowed``: the metric's threshold.
+    - ``loss``: the metric's total change over successive releases.
     """
 
     metric: Metric

@@ -207,7 +207,7 @@ _ADVICE = (
     ),
     ("disk I/O error", "check the disk, which may be full or unavailable"),
     ("disk is full", "free some disk space and try again"),
-    ("no such table", "a table is missing: restore the file and its .head file from a backup"),
+    ("no such table", "a table is missing: restore the SQLite database and its .head file from a backup"),
     ("append-only", "the ledger is append-only, and an attempt to change a row was rejected"),
     ("Connection refused", "no server is listening at that address: start PostgreSQL, or correct the host and port"),
     ("authentication failed", "specify the correct user and password, as in postgresql://USER:${env:NAME}@HOST/DB"),
@@ -245,9 +245,10 @@ def _add_advice(text: str) -> str:
 
 
 def _names_an_event(text: str) -> bool:
-    """Return whether the database error reports a duplicate event key, or a target that already has an active fault.
+    """Return whether a database constraint error should be reported as "this event is already stored".
 
-    A duplicate row number (``seq``) does not count, because the existing row may hold a different event.
+    That applies if the event's key already exists, or if its target already has an active fault. It does not apply to a
+    duplicate row number (``seq``), because a different event may have taken that row.
     """
     # PostgreSQL names the violated index, and SQLite names the table and column.
     return any(name in text for name in ("ix_events_key", "events.key", "open_faults"))

@@ -1,10 +1,9 @@
-"""Maintain the derived tables of active faults and outcomes, so that queries need not read every event.
+"""Maintain two summary tables, so that queries do not have to scan every event in the ledger.
 
-The ``open_faults`` table has a row for each fault, from its INTENDED event until it ends. The outcomes table
-(``lines``) lists the faults whose outcome is pending or failed.
+- ``open_faults`` lists the active faults. A row is added just before injection, and removed when the fault ends.
+- ``lines`` lists the faults that are waiting for an outcome or that caused a failure.
 
-After a failed outcome, the target's group, such as a Deployment, receives no more faults until a user runs `simian
-analyse`.
+A failure blocks new faults on the target's group, such as its Deployment, until a user runs `simian analyse`.
 """
 
 from __future__ import annotations
@@ -136,10 +135,10 @@ def update_stopped_groups(connection: Connection, step: FaultStep) -> None:
 
 
 def stopped_groups(connection: Connection) -> list[tuple[Row, StoppedGroup]]:
-    """Return the groups (workloads) that are blocked from further faults after a failure, oldest fault first.
+    """Return the workloads in which new faults are blocked because an earlier fault caused a failure.
 
-    Each item is a pair of the fault's ledger row and the details of the failure. The row is the fault's INTENDED event,
-    or its JUDGED event if it has no INTENDED event.
+    Each item is ``(ledger row, failure details)``, and the oldest fault comes first. The row records the start of the
+    fault (INTENDED). If there is no such row, the one that records the outcome (JUDGED) is used instead.
     """
     pairs = {(row["seq"], row["judged"]) for row in connection.rows("SELECT * FROM lines WHERE judged <> 0")}
     if not pairs:

@@ -33,8 +33,8 @@ class Head(Value):
 class HeadFile:
     """This machine's record of the ledger's newest row, signed with the fleet key.
 
-    The file is only ever updated to a later row in the ledger's hash chain. If the file does not match the chain, it is
-    preserved as evidence.
+    The recorded row number only moves forward. If the recorded hash no longer matches the ledger, updates stop, so that
+    the file remains as evidence of the mismatch.
     """
 
     def __init__(self, path: Path, key: bytes) -> None:
@@ -83,10 +83,10 @@ class HeadFile:
             logging.getLogger(__name__).warning("cannot write the ledger's head file %s: %s", self.path, error)
 
     def _may_advance(self, head: Head, hash_of_row: HashOfRow) -> bool:
-        """Return whether the head file can safely be updated to ``head``.
+        """Return whether it is safe to overwrite the file with ``head``, the ledger's newest row number and hash.
 
-        The row that the file currently records must be older than ``head``, and must still have the same hash in the
-        ledger.
+        The file is used to detect tampering, so it may only move forward to a later row. The hash that it currently
+        holds must also still match the ledger.
         """
         try:
             current = self.read()

@@ -63,11 +63,13 @@ SELECT events.*, (
 
 
 def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tuple[AuditEvent, IntentData]]:
-    """Yield the latest JUDGED event for each combination of group, fault kind, outcome and cluster, oldest first.
+    """Yield the latest fault outcomes (JUDGED events), oldest first.
 
-    Each event is paired with data from the fault's INTENDED event: which workloads were tested, and where. Groups that
-    a fault affected indirectly are included. Dry runs are left out, as are outcomes with no INTENDED event. Some older
-    events may be yielded too, so callers must let later events override earlier ones.
+    There is one event for each combination of group, fault kind, outcome and cluster. This includes groups that a fault
+    affected indirectly. Some older events may appear too, so callers must keep the last one for each combination.
+
+    Each event comes with data from the fault's INTENDED event, which records the workloads tested and their location.
+    Outcomes without that event are skipped, and so are dry runs.
 
     If ``embedded`` is True, yield events from the built-in demo servers instead of from real platforms.
 

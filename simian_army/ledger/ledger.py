@@ -196,7 +196,7 @@ class SqlLedger(Struct):
         return self._announce(stored)[0], ()
 
     def attempts(self, since: datetime) -> Sequence[Attempt]:
-        """Return all active faults, all failed faults awaiting analysis, and any others from ``since`` onwards.
+        """Return the faults from ``since`` onwards, plus older ones that are still active or await a failure analysis.
 
         The oldest fault comes first. The test pods that resilience tests create are included only if they could not be
         removed.
@@ -256,7 +256,7 @@ class SqlLedger(Struct):
         """Yield the matching events. They are read in pages, which bounds memory and keeps transactions short.
 
         Args:
-            filters: values by column; empty values are ignored.
+            filters: the value that each column must have. Empty values are ignored.
             since: the earliest event time.
             after: only events after this sequence number.
             json: a substring of the events' JSON data. The result may include a few false matches.
@@ -358,11 +358,10 @@ class SqlLedger(Struct):
             return connection.value(query, since=to_timestamp(since)) or 0
 
     def start_of_runs(self, since: datetime) -> int:
-        """Find the ledger row to start reading from, in order to cover all runs that were active at or after ``since``.
+        """Return the number of the last row to skip when reading all runs that were active at or after ``since``.
 
-        Return the number of the last row that can be skipped. That row may be much older than ``since``, because a run
-        may have started earlier. If there are very many events after ``since``, return 0, because reading the whole
-        ledger is then faster than searching for the right row.
+        Those runs may have started long before ``since``, so the row may be much older. If there are very many events
+        after ``since``, return 0: reading the whole ledger is then faster than searching for the row.
         """
         first, newest = self.first_seq(since), self.last_seq()
         if not first or newest - first > _SEARCHED_AT_ONCE:
@@ -459,8 +458,8 @@ class SqlLedger(Struct):
         if has_valid_hash(self.key, newest):
             return
         hint = hint or (
-            "use the key that the ledger was created with; if the key is correct, run "
-            f"`{simian('audit verify')}` to find the modified row"
+            "use the key that the ledger was created with; if the key is correct, the ledger has been modified, "
+            f"so check it with `{simian('audit verify')}`"
         )
         raise LedgerError(
             f"the latest row in ledger {self.database.label} is not signed with the configured fleet key: {hint}"
@@ -491,7 +490,10 @@ def _open_database(text: str, *, read_only: bool = False) -> Database:
 
 def _default_head(database: Database) -> Path:
     if database.file is None:
-        raise LedgerError(f"the ledger {database.label} is not an SQLite file, so a head file path is required")
+        raise LedgerError(
+            f"the ledger {database.label} needs a path for its head file, which tracks the latest row; only SQLite "
+            "files have a default path"
+        )
     return beside(database.file, "head")
 
 

@@ -119,7 +119,7 @@ def read_subject_data(row: Row, column: str) -> IntentData:
 
 
 class FaultStep(Value):
-    """The subset of an event that the fault tables store. It identifies the fault and what happened to it.
+    """The event fields needed to update the ledger's fault tables: which fault it is, and what happened to it.
 
     - ``awaits_outcome``: the event starts a fault whose outcome will be recorded later.
     - ``is_bad``: the event reports a failed outcome for the fault.

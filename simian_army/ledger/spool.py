@@ -94,7 +94,8 @@ class FileSpool(Value):
     def _read_line(self, line: str, number: int) -> AuditEvent:
         """Parse one line of the spool file into an event.
 
-        A damaged line may have held the result of a revert, so it is returned as a ``STUCK`` event to warn the user.
+        If the line is damaged, return a ``STUCK`` (revert failed) event to warn the user. The line may have recorded
+        the result of a revert, so a fault could still be active.
         """
         try:
             return self._parse(line)

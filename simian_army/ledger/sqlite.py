@@ -126,8 +126,8 @@ def _database_file(url: DatabaseUrl) -> Path:
 def _keep_private(file: Path) -> None:
     """Create the ledger file with owner-only access, because the data for reverting a fault may include passwords.
 
-    Version 0.1.0 made the file world-readable, so access for other users is removed from an existing file. Group
-    permissions are left alone. SQLite gives its ``-wal`` and ``-shm`` files the same mode.
+    An existing file may be world-readable, because version 0.1.0 created it that way. If so, we remove world access.
+    Group permissions are left alone. SQLite gives its ``-wal`` and ``-shm`` files the same mode.
     """
     with suppress(OSError):  # SQLite reports any problem with the file, and another user may own it
         # O_EXCL never opens an existing file; closing one would release our other connections' locks

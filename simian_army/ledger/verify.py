@@ -72,7 +72,7 @@ def _read_head(head_file: HeadFile) -> tuple[Head | None, list[str]]:
     except LedgerError as error:
         return None, [str(error)]
     if head is None:
-        return None, [f"the head file {head_file.path} is missing, so deletion of the last rows cannot be detected"]
+        return None, [f"the head file {head_file.path} is missing, so the ledger cannot be checked for truncation"]
     return head, []
 
 
@@ -80,8 +80,8 @@ def _check_head(head: Head, last_seq: int, hash_at_head: str) -> list[str]:
     if head.seq > last_seq:
         return [
             (
-                f"row {last_seq + 1}: the ledger is truncated (the head file records {head.seq} rows, but the ledger "
-                f"has {last_seq})"
+                f"row {last_seq + 1}: the ledger is truncated (it ends at row {last_seq}, but its .head file shows "
+                f"that it once reached row {head.seq})"
             )
         ]
     if head.seq and hash_at_head != head.hash:

@@ -68,5 +68,5 @@ class NotifyingSpool(Value):
         return self.spool.read()
 
     def drop(self, size: int) -> None:
-        """Remove the events that have been read from the spool. Pass the ``size`` that ``read`` returned."""
+        """Delete the events that ``read`` returned, but not any added since. Pass the ``size`` from that call."""
         self.spool.drop(size)

@@ -58,9 +58,8 @@ class FindingCounts(Struct):
 def _scope_of(target: TargetRow) -> str:
     """Extract the namespace, or the AWS account and region, from a target name of the form ``KIND SCOPE/NAME``.
 
-    ``NAME`` may contain slashes too. On ECS, for example, it begins with the cluster name, which is not part of the
-    scope. Auto Scaling groups are an exception: everything before the last slash counts as the scope, so that existing
-    metric labels do not change.
+    On AWS, the scope ends at the second slash, because ``NAME`` may contain slashes too (as it does on ECS). For Auto
+    Scaling groups, it ends at the last slash instead, so that existing metric labels do not change.
     """
     parts = target.name.partition(" ")[2].split("/")
     is_account_and_region = target.platform == "aws" and target.kind != "asg"

@@ -24,11 +24,11 @@ class LedgerReader(Struct):
     """Polls the ledger and passes the results to callbacks.
 
     Args:
-        on_attempts: called on each read with the faults that are active, or that caused a failure and are blocking
-            further faults on their workload until the failure is analysed.
-        on_event: called with each new event while this agent is the leader, including events that this process wrote.
+        on_attempts: called after each poll with all unresolved faults. A fault is unresolved if it is still active, or
+            if it caused a failure that has not been analysed yet.
+        on_event: called with each new event, even if this process wrote it. Only called while this agent is the leader.
         is_leader: returns whether this agent is the leader.
-        head_log: logs the ledger's newest row; None outside an agent.
+        head_log: logs the ledger's newest row; None if this process is not an agent.
     """
 
     ledger: Ledger

@@ -52,7 +52,7 @@ def configure(stream: TextIO | None = None, *, as_json: bool | None = None) -> N
 
 
 class _JsonHandler(logging.Handler):
-    """Writes libraries' log records as JSON. It must not raise: the exception would propagate into the library."""
+    """Formats log records from libraries as JSON. It must never raise, or the library's logging call would fail."""
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
@@ -84,7 +84,10 @@ def log_event(event: AuditEvent) -> None:
 
 
 def denials_text(event: AuditEvent) -> str:
-    """Explain in one line why a run skipped targets. The result is empty unless the event summarises denials."""
+    """Explain in one line why a run skipped targets.
+
+    Return an empty string unless ``event`` is a DENIED event that contains the run's summary.
+    """
     data = SummaryData.of(event)
     if event.phase is not Phase.DENIED or not data.is_summary:
         return ""

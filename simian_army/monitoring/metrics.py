@@ -49,7 +49,7 @@ NEVER_OF_A_FAULT = frozenset(
 )
 """The ledger event types (phases), such as HALTED, that are never about a particular fault.
 
-Their counters are initialized per monkey. Those of other event types are also initialized per fault kind.
+These types need only one counter per monkey. The other types also need a counter for each of the monkey's fault kinds.
 """
 
 SHORT_STEPS = (0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
@@ -198,7 +198,7 @@ class Metrics:
             yield from _read_agent_status(self.agent_status, self._monkey_label)
 
     def _bounded(self, labels: FaultLabels) -> FaultLabels:
-        """Limit the cardinality of the ``fault`` label by replacing excess values with ``other``.
+        """Limit cardinality: once the ``fault`` label has too many distinct values, replace new ones with ``other``.
 
         The workload labels need no such limit, because the safety budgets restrict how many workloads can be affected.
         """

@@ -1,7 +1,8 @@
 """Track faults for the Prometheus metrics.
 
-This module counts active faults, faults whose revert failed, and groups in which a failed run blocks further faults. It
-also measures how long each fault takes to inject, how long it lasts, and how long it takes to revert.
+This module counts active faults, faults that could not be reverted, and blocked groups (those excluded from faults
+after a failed run). It also measures how long each fault takes to inject, how long it lasts, and how long it takes to
+revert.
 
 Events update the counts immediately. The counts are also reloaded from the ledger every two seconds, so that they
 include the faults of other processes.

@@ -97,7 +97,7 @@ class ProbeServer(Value):
 
     @property
     def key(self) -> tuple[str, str]:
-        """The cache key for responses. It also names the credentials, because one URL can serve several tenants."""
+        """The cache key for responses. It includes ``login`` because several tenants may share one URL."""
         return self.url, self.login
 
     @property

@@ -44,8 +44,9 @@ class LedgerWarning(Value):
 class WarningWriter(Struct):
     """Writes recovery warnings to the ledger, without duplicates.
 
-    A platform may report stale data just after a change, so warnings about a target are skipped for a grace period
-    (``settle``) after its latest ledger event. Findings, such as these warnings, do not restart that period.
+    Just after a target changes, the platform may still report its old state. To avoid false alarms, a warning is
+    skipped if the target has a recent ledger event (newer than ``settle``). Warnings and other findings do not count as
+    recent events.
     """
 
     ledger: Ledger
@@ -57,7 +58,7 @@ class WarningWriter(Struct):
     _recently_changed: frozenset[str] | None = None
 
     def write(self, warning: LedgerWarning) -> None:
-        """Record the warning as an ``error`` finding. If the ledger is down, the next recovery scan tries again."""
+        """Write the warning to the ledger with severity ``error``. If that fails, the next recovery scan retries."""
         with suppress(LedgerError):
             if warning.key in self._written or (warning.target and self._changed_recently(warning.target)):
                 return
@@ -80,10 +81,10 @@ class WarningWriter(Struct):
         self._unreadable.pop(subject, None)
 
     def targets_listed(self) -> None:
-        """Clear the cached set of recently changed targets. Call this after a recovery scan has listed the targets.
+        """Clear the cache of recently changed targets. Call this after a recovery scan has listed the targets.
 
-        No warnings are written about targets in that set, because their data may be stale. The set is rebuilt from the
-        ledger on next use, so it then includes any target that changed during the listing.
+        We do not warn about a target that has just changed, because the scan may have seen its old state. Clearing the
+        cache ensures that we also skip targets that changed while they were being listed.
         """
         self._recently_changed = None
 

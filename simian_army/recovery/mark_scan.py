@@ -54,9 +54,10 @@ class MarkScan(Value):
     orphans: Orphans
 
     def revert_orphans(self, start: ScanStart) -> int:
-        """Scan targets for the marks that faults leave on them, and revert any orphaned faults.
+        """Revert leftover faults that the ledger does not list as active, and return how many were found.
 
-        Return the number of orphaned faults. An invalid mark causes a warning.
+        Each fault leaves a mark, such as an annotation or tag, on its target. This method searches every platform for
+        those marks, and warns about any that are invalid.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -96,11 +97,11 @@ class MarkScan(Value):
         if history.status is FaultStatus.REVERTED:
             self.orphans.warnings.write(_replayed(target, mark, run))
             return False
-        why = f"the target is marked as having a fault from run {mark.run}, but that run is not in the ledger"
+        why = f"the target has a fault annotation or tag from run {mark.run}, but that run is not in the ledger"
         if history.status is FaultStatus.UNPROVED:
             why = (
-                f"run {mark.run} is recorded as {history.end_phase}, but its fault mark is on the target, so "
-                "the injection must have taken effect after the run ended"
+                "the fault must have taken effect after the run ended: its annotation or tag is on the target, "
+                f"although run {mark.run} is already recorded as {history.end_phase}"
             )
         fault = Fault(mark.kind, target, undo=mark.undo)
         return self.orphans.revert(OrphanedFault(run, fault, mark, MARK, why), history)
@@ -157,9 +158,9 @@ def scopes_by_platform(pairs: Iterable[tuple[str, str]]) -> dict[str, frozenset[
 
 def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
     detail = (
-        f"{target} has a fault mark (annotation or tag) from run {mark.run}, but that {mark.kind} fault was already "
-        "reverted. An old copy of the object must have been restored, so the mark is ignored. Check who restored the "
-        f"object and what else was changed, then remove {marks.LABEL} and {marks.ANNOTATION}"
+        f"ignoring the fault mark (annotation or tag) on {target}, because the fault ({mark.kind}, run {mark.run}) "
+        "was already reverted. The object was probably restored from an old copy. Check who restored it and what "
+        f"else changed, then remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("replayed-mark", marks.to_text(mark), detail, target, run)
 
@@ -178,8 +179,8 @@ def _forged(target: Target, text: str) -> LedgerWarning:
     if mark := marks.from_text(text):
         fault = f"{quoted(mark.kind)} (fleet {quoted(mark.fleet)}, deadline {mark.deadline:%Y-%m-%d %H:%M} UTC)"
         origin = (
-            f"This mark refers to the fault {fault}. An installation with a different signing key or fleet name "
-            "may have left the mark behind. "
+            f"The mark describes the fault {fault}, and may have been left by a Simian Army installation "
+            "with a different signing key or fleet name. "
         )
     detail = (
         f"ignoring {problem} on {target}. {origin}Check the target, undo any changes manually, then remove "

@@ -1,16 +1,15 @@
 """Revert orphans: leftover faults that the ledger does not list as active.
 
-An orphan is found through its watchdog record, or through the mark (such as an annotation or tag) on its target. It is
-normally reverted immediately. This applies even if the ledger shows that the injection failed, because a delayed
-request can still take effect afterwards.
+An orphan is found through its watchdog record, or through its mark (such as an annotation or tag) on the target. It is
+normally reverted immediately, even if the ledger shows that the injection failed, because a delayed request can still
+take effect.
 
-The exception is a fault that, according to the ledger, reached its target and was already reverted. Its mark must then
-be a copy of an old one, so the mark is reported once and otherwise ignored. Without this rule, a tenant could replay a
-mark to make the agent undo other users' later changes. Reverts of orphans are recorded too, so the same mark cannot
-trigger a second revert.
+However, a fault that was injected and then reverted is not reverted again. If its mark reappears, the mark is reported
+once and otherwise ignored. This prevents a replay attack, in which a tenant restores an old mark to trick the agent
+into undoing other users' changes. The same protection applies once an orphan has been reverted.
 
-The ledger is read before and after the marks are listed. A fault with new events in between is left for the next scan,
-so that a revert in progress is not mistaken for a copied mark, nor an injection in progress for an orphan.
+A fault that is being injected can look like an orphan, and one that is being reverted can look like a replay. To avoid
+these races, the ledger is read both before and after each scan. Any fault with new events is left for the next scan.
 """
 
 from __future__ import annotations
@@ -100,7 +99,10 @@ class Orphans(Value):
         return FaultHistory(fault_status(events), changing, intent, end_phases[-1] if end_phases else "")
 
     def revert(self, orphan: OrphanedFault, history: FaultHistory) -> bool:
-        """Revert an orphaned fault. If its kind is unavailable or not reversible, write a warning and return False."""
+        """Take over a fault that no process is handling, and start reverting it.
+
+        If the fault's plug-in is not available, or the fault is not reversible, write a warning and return False.
+        """
         context, kind = self.context, self.context.kinds.get(orphan.fault.kind)
         if kind is None or not kind.reversible:
             self.warnings.write(_missing_kind(orphan))
@@ -148,12 +150,12 @@ def _proves_effect(event: AuditEvent) -> bool:
 
 
 def run_of_mark(mark: Mark) -> Run:
-    """Build a placeholder ``Run`` from a fault's annotation or tag (``mark``), which identifies the run only by id."""
+    """Build a placeholder ``Run`` from the run id in a fault's annotation or tag (``mark``)."""
     return Run(mark.run, "", mark.deadline, "")
 
 
 def _as_recorded(orphan: OrphanedFault, history: FaultHistory) -> OrphanedFault:
-    """Return a leftover fault (``orphan``), updated with its details and monkey name from the ledger.
+    """Look up a leftover fault in the ledger, and return a copy with the recorded details and the monkey's name.
 
     If the ledger has no matching entry, return ``orphan`` unchanged.
     """

@@ -1,4 +1,4 @@
-"""Scan the watchdog's records: revert faults that are not tracked elsewhere, and delete records of finished faults."""
+"""Use the watchdog's records to find and revert abandoned faults. Delete the records of faults that have ended."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class RecordScan(Value):
     def revert_orphans(
         self, records: Sequence[CheckedRecord], known: Collection[tuple[str, str]], last_seq: int
     ) -> int:
-        """Revert the orphaned faults in these watchdog records, and return how many there were.
+        """Check the watchdog's records for faults that no process is handling. Revert them, and return the count.
 
         ``known`` holds the ``(run id, target id)`` of the faults to skip: those that this process is handling or that
         are active in the ledger. ``last_seq`` is the number of the newest ledger row at the start of the scan.
@@ -110,8 +110,8 @@ def _why(held: HeldFault, history: FaultHistory) -> str:
 
 def _forged(record: CheckedRecord) -> LedgerWarning:
     detail = (
-        f"ignoring the watchdog record {record.name}, which is not signed with the configured key and fleet name. If "
-        f"`{simian('status')}` does not list the recorded fault, check the target for leftover changes. Then delete "
-        "the record"
+        f"ignoring the watchdog record {record.name}: its signature does not match the configured key and fleet name. "
+        f"If the fault in this record does not appear in `{simian('status')}`, check its target for leftover changes. "
+        "Then delete the record"
     )
     return LedgerWarning("forged-record", f"{record.name}\0{record.text}", detail)

@@ -88,8 +88,8 @@ class Recovery(Struct):
     def settle(self) -> None:
         """Wait briefly for faults that are about to end, so that they do not block the next injection.
 
-        The safety guards count a fault as active until the ledger records its end. A fault is about to end if the last
-        scan for abandoned faults decided to end it, or if its workload has already recovered.
+        The safety guards count a fault as active until the ledger records its end. We wait for two kinds of fault:
+        those whose workload has already recovered, and abandoned ones that the last scan started to clean up.
         """
         clock = self.context.clock
         ending = self._ending | {held.key for held in self.fault_holder.open() if self._has_recovered(held)}
@@ -206,8 +206,8 @@ class Recovery(Struct):
         kind = context.kinds.get(fault.kind)
         if kind is None:
             detail = (
-                f"the fault kind {fault.kind} is not available; install its plug-in, or add the platform "
-                f"{fault.target.platform} back to the configuration, then restart the agent to revert the fault"
+                f"cannot revert the fault, because its kind ({fault.kind}) is not available. Install its plug-in, "
+                f"or add the platform {fault.target.platform} back to the configuration. Then restart the agent"
             )
             return context.event_factory.create(
                 Phase.STUCK, run, fault.target, EndData(detail=detail, fault=fault.kind)

@@ -54,8 +54,8 @@ class Uninstaller(Value):
 
         Raises:
             UninstallError: a fault is still active, or something could not be read. The fleet stays halted, and its
-                watchdog keeps running. The agent also keeps running if a target has a long-expired fault mark, because
-                an operator must decide whether to revert that fault.
+                watchdog keeps running. If a target is still marked with a fault that expired long ago, the agent keeps
+                running too: an operator needs its ledger to decide whether to revert that fault.
             PlatformError, RecordsError: the cluster cannot be reached.
         """
         names, end = self.names, self.clock.monotonic() + timeout

@@ -97,12 +97,13 @@ class LedgerlessRevert(Value):
         )
 
     def find(self, run: str = "") -> FoundFaults:
-        """Find active faults through the watchdog's records and the marks (such as annotations or tags) on targets.
+        """Find active faults without using the ledger.
 
-        If a fault has both, its record is used. If it has only a mark, and its deadline passed more than a day ago, it
-        is reported as a warning in ``FoundFaults.doubts`` instead of as an active fault.
+        The watchdog's records are the preferred source. Any other faults are found by their marks, such as annotations
+        or tags on the target. A mark that expired more than a day ago produces only a warning in
+        ``FoundFaults.doubts``.
 
-        Pass a run ID as ``run`` to get only that run's faults, however old their marks are.
+        If ``run`` is given, return only that run's faults, however old their marks are.
         """
         doubts: list[str] = []
         record_names: dict[tuple[str, str], str] = {}
@@ -200,9 +201,9 @@ def _old_mark(orphan: OrphanedFault) -> str:
     target, fault, end = orphan.fault.target, orphan.fault.kind, orphan.mark.deadline
     undo = simian("revert {}", orphan.run.id)
     return (
-        f"{target} has a fault mark (annotation or tag) for {fault} that expired on {end:%Y-%m-%d}. The fault was "
-        "not reverted, because the mark may have been restored from an old copy of the object. If the fault is still "
-        f"active, run `{undo}`. Otherwise, {_how_to_remove_mark(target)}"
+        f"{target} still has a fault mark (annotation or tag) for {fault}. The mark expired on {end:%Y-%m-%d} and may "
+        "come from an old copy of the object, so no revert was attempted. If the fault is still active, run "
+        f"`{undo}`. Otherwise, {_how_to_remove_mark(target)}"
     )
 
 

@@ -38,9 +38,9 @@ DATES = (datetime(1980, 1, 1, tzinfo=UTC).timestamp(), datetime(9000, 1, 1, tzin
 
 
 class Summed(Value, omit_defaults=True):
-    """A metric's total change over a series of releases, as shown on the comparison page. The fields match ``Loss``.
+    """How much a metric has changed in total over several releases, for display on the comparison page.
 
-    ``since`` names the release that the change is measured from. An empty string means the baseline release.
+    ``since`` names the starting release, and is empty if that is the baseline. See ``Loss`` for the other fields.
     """
 
     status: MetricStatus
@@ -76,8 +76,8 @@ class Page(Value):
 
     - ``start``: the start time of the first sample; None if the samples have no dates.
     - ``every``: the interval between samples, in seconds.
-    - ``losses``: the data for the charts that show how metrics changed over a series of releases. A metric without such
-      a chart has only its total change, in ``PageMetric.loss``.
+    - ``losses``: chart data that shows how metrics changed over a series of releases. For a metric that has no chart,
+      the page shows only the total change (``PageMetric.loss``).
     """
 
     verdict: Verdict

@@ -256,7 +256,10 @@ def _bar(sample: Sample, highest: float) -> str:
 
 
 def _thinned(samples: Sequence[Sample]) -> Iterator[Sample]:
-    """Downsample to at most ``CHART_WIDTH`` samples, preferring failed or missing samples, then the highest value."""
+    """Split the samples into at most ``CHART_WIDTH`` buckets, and yield one sample from each.
+
+    To keep problems visible, pick a failed or missing sample if there is one. Otherwise, pick the highest value.
+    """
     size = -(-len(samples) // CHART_WIDTH) or 1
     for start in range(0, len(samples), size):
         yield max(samples[start : start + size], key=lambda sample: (not sample.fine, sample.value or 0.0))

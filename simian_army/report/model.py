@@ -338,8 +338,10 @@ class Occurrence(Value):
 class Recurrence(Value):
     """A problem seen in several runs.
 
-    ``same`` is ``cause`` if the runs share a cause, or ``failure`` if one workload failed repeatedly under the same
-    kind of fault.
+    The ``same`` field indicates what the runs have in common:
+
+    - ``"cause"``: they failed for the same reason.
+    - ``"failure"``: the same workload failed under the same kind of fault.
     """
 
     same: Literal["cause", "failure"]

@@ -93,10 +93,12 @@ class WorkloadTests(Struct):
 
 
 def read_period(ledger: SqlLedger, since: datetime, until: datetime, fleet: str, cluster: str = "") -> PeriodReport:
-    """Build a report of the faults from ``since`` onwards, excluding dry runs, and verify that part of the ledger.
+    """Build a report of the faults from ``since`` onwards, excluding dry runs.
 
-    ``cluster`` is a cluster uid, and defaults to the cluster of the latest fault. Workloads in other clusters are
-    listed separately, and their names include the cluster.
+    The ledger rows for this period are also checked for tampering.
+
+    ``cluster`` is the uid of the report's main cluster; by default, the one where the latest fault ran. A workload in
+    any other cluster gets a separate entry, with the cluster added to its name.
 
     Raises:
         LedgerError: the ledger cannot be read.

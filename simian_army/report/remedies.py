@@ -21,12 +21,9 @@ from simian_army.results.faults import outcome_word
 from simian_army.results.record import ROLLOUT
 
 DONE = "remedy-done"
-"""Identifies the ledger event that is written when a user marks a planned fix as done.
+"""The rule name and key prefix of the ledger event that marks a remedy as done.
 
-This value is used both as the event's rule name and as the prefix of its key.
-
-The event is stored as a finding (FOUND). Storing it as an analysis (ANALYSED) would have the side effect of unblocking
-the workloads that failed in the run.
+This is a FOUND event, because an ANALYSED event would also unblock the workloads that failed in the run.
 """
 
 CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]

@@ -387,7 +387,7 @@ def _advice(
             yield Advice("This fault should have been denied. Review the guard settings", simian("why TARGET"))
             return
         is_doubtful = broken and Phase.INTENDED in phases
-        doubt = ". The fault may not be responsible, because the errors continued after it ended" if is_doubtful else ""
+        doubt = ". The errors continued after the fault ended, so they may be unrelated to it" if is_doubtful else ""
         yield Advice(f"Find and fix the cause{doubt}")
         yield from [to_record_cause(events[0].run)] if bad and not events[0].dry_run else []
     elif result.word == "not tested":

@@ -149,7 +149,7 @@ class Coverage(Value):
         return replace(self, workloads=rows)
 
     def totals_json(self) -> dict[str, Any]:
-        """Return the totals for JSON output: how many workloads were tested, have opted in, and have not opted in."""
+        """Return the workload counts for JSON output: tested, opted in and not opted in."""
         opted_in = self.opted_in
         return {"tested": self.tested, "opted_in": opted_in, "not_opted_in": len(self.workloads) - opted_in}
 
@@ -191,8 +191,8 @@ def cells_of_tests(tests: WorkloadTests, workload: Target, now: datetime) -> dic
 def open_weaknesses(tests: WorkloadTests | None, faults: Mapping[str, Sequence[PastResult]]) -> Iterator[Weakness]:
     """Yield a workload's unresolved weaknesses.
 
-    Weaknesses found by resilience tests come first. In addition, a fault kind is reported as a weakness if its latest
-    conclusive result on this workload was a failure.
+    First yield those that resilience tests found. Then yield one for each kind of fault that the workload failed to
+    withstand the last time. Inconclusive results are ignored.
     """
     for each in tests.open_weaknesses if tests else ():
         weakness, past = each.weakness, each.found

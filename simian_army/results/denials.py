@@ -154,8 +154,8 @@ def findings_text(states: Iterable[str]) -> str:
 
 
 def unchanged_texts(counts: Mapping[str, int]) -> list[str]:
-    """Format the number of findings in each state that is not a problem, as in ``["1 untested", "2 exempt"]``.
+    """Format the counts of untested, proved and exempt findings, as in ``["1 untested", "2 exempt"]``.
 
-    Other keys in ``counts`` are ignored, and so are counts of zero.
+    These findings are not problems. Counts of zero are omitted.
     """
     return [f"{counts[word]} {word}" for word in STATES.values() if counts.get(word)]

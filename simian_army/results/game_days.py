@@ -83,9 +83,10 @@ def step_result(run: RunRecord, expect: str) -> Result:
 
 
 def _why_no_proof(run: RunRecord) -> str:
-    """Check that a guard denied a game day step's fault. Return an empty string if so, or else an explanation.
+    """Return an empty string if a guard denied the run's fault. Otherwise, explain what happened instead.
 
-    A fault that was blocked only by a halt (an emergency stop) does not count as denied.
+    Some game day steps test the guards by attempting a fault that should be denied. A halt (an emergency stop) proves
+    nothing, because it blocks every fault.
     """
     if not was_refused(run):
         return "no guard denied it"

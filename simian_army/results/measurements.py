@@ -23,7 +23,7 @@ STAGES: Sequence[Stage] = ("before", "during", "after")
 SteadyStateResult: TypeAlias = Literal["held", "broken", "inconclusive"]
 
 JUDGE = "judge"
-"""The comparison of the affected and control groups' metrics is recorded as a probe with this name."""
+"""The probe name under which metric comparisons (affected group versus control group) are recorded."""
 
 WORST: Sequence[SteadyStateResult] = ("broken", "inconclusive", "held")
 """The possible steady-state results, from worst to best.
@@ -88,7 +88,7 @@ class Measurement(Value):
     - ``unit``: the unit of the values, such as ``ms``; empty if they have none.
     - ``tolerated``: if true, failures are recorded, but neither end the fault nor affect the result.
     - ``detail``: the description of the last failed sample, or else the last missing one; empty if there was neither.
-    - ``requests``: per-second statistics for the probe's requests. Each sample is then a median response time.
+    - ``requests``: request statistics for each second. If they are present, each sample is a median response time.
     """
 
     probe: str

@@ -60,8 +60,8 @@ class ProbeRecord(Struct):
 
     - ``broken``, ``unknown``: descriptions of the first failure and of the first missing result. Results from the grace
       period, in which the probe is allowed to fail, do not count.
-    - ``unsaved``: for each stage, the samples that have not been written to the ledger, and a description of the last
-      failure among them. If no sample failed, the last missing result is described instead.
+    - ``unsaved``: the samples that still have to be written to the ledger, as ``(samples, message)`` for each stage.
+      The message describes the last sample that failed or, if none did, the last one that had no result.
     - ``unsaved_requests``: the request statistics for those samples.
     - ``bad_in_a_row``: the number of failures since the probe last passed.
     - ``was_late``: true if the probe failed during its grace period.
@@ -125,10 +125,10 @@ class SteadyStateRecord(Struct):
     - ``measure``: the function that runs the probes.
     - ``about``: extra data to include in each ledger event.
     - ``comparison``: compares the metrics of affected and unaffected pods or instances.
-    - ``streams``: the request senders for the HTTP probes, by probe name. They are created when the pre-fault baseline
-      is measured, so a run that only monitors a rollout has none.
-    - ``causes``: for each probe that sends requests to a Service, the target ids of the faults that affect that
-      Service. If the probe fails, only those faults are reverted and marked as failed.
+    - ``streams``: the request stream of each HTTP probe, by probe name. Streams start with the baseline measurement
+      before the first fault. A run that only monitors a rollout has no streams.
+    - ``causes``: for each probe of a Service, the faults that could make it fail, identified by target id. If the probe
+      fails, only those faults are reverted and marked as failed.
     """
 
     run: Run
@@ -154,7 +154,7 @@ class SteadyStateRecord(Struct):
             if answer and answer.sample.fine:
                 self._add("before", answer)
             elif answer:  # the request load itself would break the steady state, even without a fault
-                stream.slowed = f"requests failed even before the fault, so their rate was lowered: {answer.detail}"
+                stream.slowed = f"the request rate was lowered, as requests failed before the fault: {answer.detail}"
         if any(stream.slowed for stream in streams):
             clock.wait(threading.Event(), EVERY)  # let the server work off its backlog
         return NO_REASON
@@ -184,7 +184,8 @@ class SteadyStateRecord(Struct):
     def drop_traffic(self, target: Target) -> None:
         """Undo ``add_traffic`` for a target whose fault was not injected after all.
 
-        This stops the test requests to the target's Services, except those that another fault in the run affects.
+        Stop sending test requests to each of the target's Services, unless another fault in the run also affects that
+        Service.
         """
         for name, causes in list(self.causes.items()):
             self.causes[name] = causes - {target.id}

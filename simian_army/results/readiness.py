@@ -54,10 +54,11 @@ class Records(Protocol):
 
 
 class Readiness(Value):
-    """The result of checking whether a workload or namespace may be released. ``reason`` explains the decision.
+    """The result of `simian ready`: whether a new release may be deployed to a workload or namespace.
 
-    - ``waits``: the conditions that block the release. ``checked``: the sources that the decision is based on.
-    - ``known``: whether the name appears in the ledger; None if the ledger could not be read.
+    - ``waits``: the conditions that block the release.
+    - ``checked``: the sources that were consulted.
+    - ``known``: whether the ledger mentions this workload or namespace; None if the ledger could not be read.
     """
 
     name: str
@@ -94,9 +95,9 @@ def check_ready(  # noqa: PLR0913 - the options are keyword-only
 ) -> Readiness:
     """Return whether a workload, or a whole namespace, may be released. This is read-only and never raises.
 
-    If the name matches several workloads, all of them are checked. A name that does not appear in the ledger may be
-    misspelled, so such a name is reported as ready only if ``allow_new`` is true. If ``cluster`` (a uid) is given,
-    faults in other clusters do not count.
+    If the name matches several workloads, all of them are checked. To catch typos, a workload that is not in the ledger
+    counts as ready only if ``allow_new`` is true. If ``cluster`` (a uid) is given, faults in other clusters are
+    ignored.
     """
     name = one_line(name, LONGEST_NAME)
     try:
@@ -115,8 +116,8 @@ def unresolved_failures(
 ) -> list[ReleaseWait]:
     """Return the failures that no user has analysed yet, and the faults that could not be reverted.
 
-    The result is filtered by ``tests``, a list of ``(monkey, target name)`` pairs. Each pair matches by target name, or
-    by monkey if the target name is empty.
+    ``tests`` lists the ``(monkey, target name)`` pairs to look for. If a pair names a target, any failure on that
+    target counts, whichever monkey caused it. If the target name is empty, any failure in that monkey's runs counts.
 
     If ``cluster`` (a uid) is set, failures in other clusters are ignored.
 
@@ -147,7 +148,7 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is not ready: {waits[0].reason.rstrip('.')}{more}."
         return Readiness(name, "not ready", reason, waits, checked, known=True)
     if not ledger.is_in_use():
-        why = f"no agent has used the ledger {label}, which contains no faults. Use the same ledger as your agent"
+        why = f"no agent has used the ledger {label}, except possibly for dry runs. Use the same ledger as your agent"
         return replace(unknown(name, why), known=False)
     if records.error:
         return replace(unknown(name, f"the watchdog's records cannot be read: {records.error}"), checked=checked)

@@ -64,7 +64,7 @@ class FaultRecord(Struct):
     - ``end``: the event that ended the fault. ``stuck``: the first event that reports the fault as stuck.
     - ``judged``: the first event that records the fault's outcome. ``harm``: a later event that changed the outcome to
       a failure.
-    - ``later``: the event that ended the fault, if the fault ended after its outcome was known.
+    - ``later``: the same as ``end``, but set only if the result was already known when the fault ended.
     - ``recovery_limit``: the time limit for the affected workloads to recover.
     - ``report``, ``activity``: for resilience tests, the results so far and the current activity.
     """
@@ -189,7 +189,7 @@ class RunRecord(Struct):
     - ``late_verdicts``: the guards' verdicts on those faults.
     - ``measured``: the raw data of the steady-state measurements. Parse it with ``measurements_in``.
     - ``unmeasured``: why no test requests were sent to some workloads, even though the ``traffic`` setting is on.
-    - ``is_part``: true if the run is part of a game day, and its requests are counted in the game day's steady state.
+    - ``is_part``: true if the run belongs to a game day whose own steady-state check covers the run's test requests.
     - ``reports``: true if the monkey is read-only. ``findings``: the findings reported by the monkey or by rollout
       monitoring.
     """
@@ -386,7 +386,7 @@ def is_early(why: Reason, seconds_left: float) -> bool:
 
 
 def doubt(why: Reason, seconds_left: float) -> Reason:
-    """Return the reason why a run cannot pass, given how its fault ended, or ``NO_REASON`` if it can still pass.
+    """Check whether the way a fault ended prevents its run from passing. Return the reason, or ``NO_REASON``.
 
     Even if its workloads recover, a run cannot pass if the fault caused harm, did not go as planned, was reverted by
     the watchdog or ended early. ``why`` is the reason that the fault ended, and ``seconds_left`` is the time that

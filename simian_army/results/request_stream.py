@@ -29,7 +29,10 @@ The rest of this module calls this the "high rate".
 """
 
 FAILURES, WINDOW = 3, 2.0
-"""During high-rate probing, ``FAILURES`` failed requests within ``WINDOW`` seconds violate the steady state."""
+"""When a probe sends requests at a high rate, a single failure is tolerated.
+
+The steady state is violated once ``FAILURES`` requests fail within ``WINDOW`` seconds.
+"""
 
 TOO_MANY_REQUESTS = 429
 

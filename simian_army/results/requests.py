@@ -30,11 +30,11 @@ class Percentiles(Value):
 
 
 class RequestTotals(Value):
-    """Statistics for the requests that one probe sent, from a fault's injection until the result was decided.
+    """Statistics for the requests that one probe sent between a fault's injection and its outcome.
 
     - ``group``: the workload whose Service received the requests; empty for a configured URL.
     - ``first_failure``, ``last_failure``: when the first and last failed requests were sent, as Unix times.
-    - ``slowed``: why the probe fell back to the low request rate; empty if it did not.
+    - ``slowed``: why the request rate was lowered, such as an HTTP 429 response; empty if it was not lowered.
     """
 
     probe: str
@@ -96,10 +96,10 @@ def evidence_text(totals: Sequence[RequestTotals]) -> str:
 def requests_to(group: str, totals: Iterable[RequestTotals], *, is_alone: bool) -> tuple[int, tuple[str, ...]]:
     """Count the test requests that were sent to the workload ``group``, and return ``(count, probe names)``.
 
-    If requests were sent to the workload's own Service, return their number and no names.
+    Normally, only requests to the workload's own Service count, and ``probe names`` is empty.
 
-    Otherwise, count the requests of the probes that have a user-configured URL, and return those probes' names. Such a
-    URL could belong to any workload, so these requests count only if the run affected no other workload (``is_alone``).
+    If there were none, fall back to the probes whose URL the user configured, and name them in the result. Such a URL
+    could belong to any workload, so do this only if the run affected no other workload (``is_alone``).
     """
     deciding = [each for each in totals if each.unit == "requests" and each.sent and not each.tolerated]
     if own := sum(each.sent for each in deciding if each.group == group):

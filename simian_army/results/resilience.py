@@ -1,4 +1,4 @@
-"""Decide the result of resilience tests, and read each workload's latest results and open weaknesses."""
+"""Decide whether a workload passed its resilience tests, and look up its latest results and unfixed weaknesses."""
 
 from __future__ import annotations
 

@@ -42,9 +42,9 @@ from simian_army.results.measuring import SteadyStateRecord, unknown_steady_stat
 from simian_army.results.request_stream import RequestSource
 
 UNCOMPARED = Reason(Code.TAKEN_OVER, "the process comparing the metrics exited, and the comparison cannot be resumed")
-"""The reason recorded when a fault is ended early because the process that was comparing its metrics exited.
+"""The reason given for ending a fault early after taking it over from another process.
 
-The process that takes over the fault cannot resume the comparison.
+That process was comparing the fault's metrics when it exited, and a comparison cannot be resumed.
 """
 
 
@@ -54,8 +54,8 @@ class MeasuredRun(Struct):
     - ``targets``: the targets of the run's faults, by id.
     - ``outcomes``: each fault's outcome (a JUDGED event), to be written once the steady-state result is known.
     - ``ended``: when the run's last fault ended; None while a fault is active.
-    - ``struck``: when the last fault was injected, if the run has only momentary faults such as evictions; otherwise
-      None. If set, the post-fault measurement is timed from here instead of from ``ended``.
+    - ``struck``: when the last fault was injected. It is set only if all of the run's faults are momentary, such as
+      evictions. It then replaces ``ended`` as the start of the measurement period after the faults.
     - ``taken_over``: true if an earlier process measured the first part of the run.
     """
 
@@ -325,17 +325,18 @@ def _ask_nothing(_targets: Sequence[Target]) -> Sequence[Answer]:
 
 
 def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Conclusion:
-    """Adjust a run's steady-state result to include measurements from another process that exited mid-run.
+    """Adjust the steady-state result of a run that we took over from another process.
 
-    The result is ``broken`` if either process saw a probe fail during or after a fault, unless that probe's failures
-    are tolerated. Otherwise it is ``inconclusive``, because nothing was measured during the handover.
+    ``earlier`` holds that process's measurements. The result is ``broken`` (violated) if a probe failed during or after
+    a fault in either process. Tolerated failures do not count. Otherwise the result is ``inconclusive``, because the
+    takeover left a gap in the measurements.
     """
     bad = {
         item.probe: item.detail
         for item in earlier
         if item.stage != "before" and not item.tolerated and any(sample.fine is False for sample in item.samples)
     }
-    reason = "measurements were interrupted when the original process exited and another took over"
+    reason = "measurements are incomplete: the process taking them exited mid-run, and another process took over"
     if not conclusion.probes and any(item.probe == JUDGE for item in earlier):  # the monkey has only a judge
         reason = "the process that was comparing the metrics exited before finishing"
     lost = {item.probe for item in earlier} - {probe.probe for probe in conclusion.probes}

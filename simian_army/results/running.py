@@ -10,9 +10,9 @@ from simian_army.core.values import Value
 from simian_army.results.record import FaultRecord, RunRecord
 
 BEGINNING = timedelta(minutes=5)
-"""The maximum time for which a new run is shown as running if it has not injected a fault yet.
+"""If a new run has injected no fault after this long, it is no longer shown as running.
 
-This allows time to check the targets and measure the steady state.
+Until then, it may still be checking its targets and measuring the steady state.
 """
 
 HELD = "held"

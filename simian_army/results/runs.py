@@ -136,7 +136,7 @@ def _success(run: RunRecord) -> str:
 
 
 def _with_unmeasured(found: Result, run: RunRecord) -> Result:
-    """If ``traffic`` is enabled but some Services were sent no test requests, explain why in ``found.reason``."""
+    """Add a note to the result if the impact on clients could not be measured with test requests."""
     reasons = join_first(list(dict.fromkeys(reason.text for reason in run.unmeasured)), NAMED, "; ")
     if not (reasons and run.injected):
         return found

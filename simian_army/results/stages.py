@@ -2,9 +2,9 @@
 
 A monkey moves up one stage after enough consecutive passing runs, and down one stage after a failure.
 
-The current stage is computed from the run history in the ledger. Most of that history can be skipped, because a long
-enough streak of passes always leads to the last stage, whatever came before. Only the runs just before and after the
-most recent failure are read, followed by new runs as they finish.
+The current stage is computed from past runs in the ledger, but only a few of them are needed. A long enough streak of
+passes always takes a monkey to the last stage, whatever came before. So we read only the runs around the latest
+failure. After that, we read each new run as it finishes.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ if TYPE_CHECKING:
     from simian_army.core.amounts import Amount
 
 SPAN, WIDER = 1_000, 8
-"""How much of the ledger to read when computing a monkey's current stage from its past runs.
+"""How many ledger rows to read when working out how far a monkey has ramped up (its current stage).
 
-At first, ``SPAN`` rows are read. That number is multiplied by ``WIDER`` until the stage can be determined.
+We start with ``SPAN`` rows. Each time that is not enough, we read ``WIDER`` times as many.
 """
 
 
@@ -71,9 +71,10 @@ class Stages(Value):
     widen_after: int
 
     def at(self, results: Iterable[RunOutcome], before: StagePosition = UNCHANGED) -> StagePosition:
-        """Return a monkey's ramp-up stage after these runs. ``before`` is its starting position.
+        """Work out a monkey's ramp-up stage by replaying its run results, starting from ``before``.
 
-        Each failure moves the monkey down one stage, and ``widen_after`` consecutive passes move it up one stage.
+        The stage limits how many targets the monkey may select. The monkey moves up one stage after ``widen_after``
+        passing runs in a row, and down one stage after each failure.
         """
         stage, clean_runs, why = before.stage, before.clean_runs, before.why
         for run, clean, _ in results:
@@ -85,7 +86,7 @@ class Stages(Value):
                 stage, clean_runs, why = (
                     stage + 1,
                     0,
-                    f"moved up one stage after {self.widen_after} passing runs, ending with run {run}",
+                    f"moved up one stage after {self.widen_after} passing runs, most recently run {run}",
                 )
         return StagePosition(stage, clean_runs, why)
 
@@ -193,12 +194,14 @@ class StageTracker(Struct):
 
 
 class RowRange(Value):
-    """The two ranges of ledger rows that determine how many targets a monkey may currently select.
+    """The ledger rows to read when working out a monkey's ramp-up stage.
+
+    There are two ranges:
 
     - ``after < row <= to``: the rows around the monkey's last failure.
-    - ``row > newer``: the rows that were added after the ledger was first read.
+    - ``row > newer``: the rows added since the first read.
 
-    The rows between the two ranges are skipped. They contain no failed runs.
+    The rows in between are skipped, because they contain no failed runs.
     """
 
     after: int
@@ -210,9 +213,10 @@ class RowRange(Value):
 
 
 class DecidingRuns(Struct):
-    """Reads just enough of a monkey's run history to determine its stage, which sets how many targets it may select.
+    """Loads the past runs that determine a monkey's ramp-up stage.
 
-    ``_rows`` records which ledger rows have been read so far.
+    A monkey may select more targets as its runs pass, and fewer after a failure. To avoid reading the whole ledger,
+    this class starts at the last failure and widens its search until the stage is certain.
     """
 
     ledger: Ledger
@@ -264,7 +268,7 @@ class DecidingRuns(Struct):
         return [result for result in results if result.seq in rows]
 
     def _is_decided(self, rows: RowRange, results: Sequence[RunOutcome]) -> bool:
-        """Return True if enough past runs were read to determine and explain the monkey's position in ``stages``."""
+        """Return True if we have read enough past runs to know which stage the monkey is at, and why."""
         last_stage = len(self.stages.steps) - 1
         # These two starting stages give the lower and upper bounds of the result.
         lowest, highest = StagePosition(0, 0, ""), StagePosition(last_stage, 0, "")

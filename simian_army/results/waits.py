@@ -23,7 +23,7 @@ State: TypeAlias = Literal["held", "stuck", "recorded", "recovering", "unchecked
 REASONS: dict[State, str] = {
     "held": "{fault} (run {run}) is active until {time}",
     "stuck": "{fault} (run {run}) could not be reverted",
-    "recorded": "{fault} (run {run}) is active until {time} according to the watchdog, but is not in the ledger",
+    "recorded": "{fault} (run {run}) is not in the ledger, but the watchdog reports it as active until {time}",
     "recovering": "the workload has not yet recovered from {fault} (run {run}); the deadline is {time}",
     "unchecked": "{fault} (run {run}) counts as failed, because no recovery was observed before {time}",
     "failed": "{fault} (run {run}) failed at {time}, and no analysis has been recorded: {detail}",
@@ -139,9 +139,9 @@ def _recovering(
 
     ``faults`` holds the events that started and ended each fault.
 
-    The outcome may never be recorded, for example if a pod never comes back or no agent is running. That would block
-    even the release that fixes the problem, so once the recovery time limit has passed, a user can lift the block with
-    ``simian analyse``.
+    Some faults never get an outcome, for example if a pod never comes back or no agent is running. Such a fault would
+    block releases forever, including the one that fixes the problem. A user can therefore lift the block with
+    ``simian analyse`` once the recovery time limit has passed.
     """
     runs = {intent.run for intent, _ in faults}
     judged = {(event.run, event.target) for event in ledger.read_runs(runs, Phase.JUDGED)}

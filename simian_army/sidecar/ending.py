@@ -32,7 +32,7 @@ class Progress(Value):
 
 
 def read_progress(file: Path) -> Progress | None:
-    """Return the progress saved by an earlier process, or None if this is the first process.
+    """Return the progress that the sidecar saved before it restarted, or None if nothing was saved.
 
     If the file is corrupt, report the fault as over rather than risk restarting a fault that has ended.
     """

@@ -18,12 +18,13 @@ _ROUND_TRIPS = 4  # in a request over TLS; each one is delayed
 
 
 class Requests(Protocol):
-    """Sends the requests that measure the response time of a Service or an external host.
+    """Sends test requests from a proxy pod to measure the response time of a Service or an external host.
 
     - ``before``, ``after``: how many requests to send before and after the fault.
     - ``pause``: the interval between requests during the fault, in seconds.
-    - ``must_answer``: if True, this pod becomes ready only if the Service or host responds before the fault.
-    - ``accepted``: how many of this pod's incoming connections came from these requests rather than from real clients.
+    - ``must_answer``: if True, the proxy pod becomes ready only after the Service or host has responded.
+    - ``accepted``: how many connections the test requests have made to the proxy pod. These connections must not be
+      counted as client traffic.
     """
 
     before: int
@@ -46,9 +47,9 @@ class Requests(Protocol):
 
 
 class Measurements:
-    """The response times before, during and after the fault.
+    """Measures response times before, during and after the fault.
 
-    All three remain None if no test request is configured, or if nothing responded before the fault.
+    The measurements stay None if no test request is configured, or if the Service did not respond before the fault.
     """
 
     def __init__(
@@ -72,8 +73,8 @@ class Measurements:
     def measure_before(self) -> None:
         """Measure the normal response time before the fault starts. Blocks until the measurement is complete.
 
-        The requests bypass the Service and go directly to the upstream. This keeps the fault out of the measurement if
-        the Service already routes to proxy pods, as it may when this pod replaces an earlier one.
+        If this pod is a replacement, the Service may already be routing traffic through the fault's proxy pods. To keep
+        the fault out of the measurement, the requests bypass the Service and go directly to the upstream.
 
         Raises:
             OSError: the Service did not respond at all.
@@ -94,7 +95,7 @@ class Measurements:
         return self._during_timer.result() if self._during_timer else None
 
     def measure_during(self, *, in_use: bool) -> None:
-        """Send a background request to measure the response time during the fault, unless it is too soon for another.
+        """Measure the response time during the fault with one background request. Do nothing if no request is due yet.
 
         ``in_use`` means that client traffic has started to reach the proxy pods. When it first becomes true, the
         earlier results are discarded.

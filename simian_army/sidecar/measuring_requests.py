@@ -111,11 +111,10 @@ def _past_service(spec: SidecarSpec, request: ServiceRequest) -> ServiceRequest:
 class HostGreetings:
     """Measures how long an external host takes to send its first bytes on a new connection.
 
-    ``send`` connects through this pod's toxiproxy, and ``send_past`` bypasses it. Both go through the forwarder, which
-    blocks addresses inside the cluster.
+    ``send`` connects through toxiproxy, and ``send_past`` bypasses it. Either way, the connection leaves the proxy pod
+    through its forwarder container, which refuses to connect to addresses inside the cluster.
 
-    ``accepted`` counts the connections that these measurements make to toxiproxy and the forwarder, so that they are
-    not mistaken for client traffic.
+    These test connections are counted in ``accepted``, so that they are not mistaken for client traffic.
     """
 
     before, after, pause = 5, 5, 5.0  # few and infrequent, because it is a third party's server

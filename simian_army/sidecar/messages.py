@@ -183,10 +183,10 @@ FIRST_PORT = 28474
 
 
 def forwarded_ports(ports: Sequence[ProxiedPort], first_port: int = FIRST_PORT) -> tuple[ProxiedPort, ...]:
-    """Return copies of ``ports`` with each upstream address replaced by an address of the sidecar's TCP forwarder.
+    """Return copies of ``ports`` that send their traffic through the sidecar's TCP forwarder.
 
-    Each copy points to its own port on 127.0.0.1. The port numbers count up from ``first_port``, skipping any that
-    toxiproxy itself listens on.
+    Each copy gets its own port on 127.0.0.1 as its upstream. The port numbers count up from ``first_port``, skipping
+    any that toxiproxy listens on.
     """
     listened = {port.listen for port in ports}
     free = (number for number in range(first_port, 65536) if number not in listened)

@@ -3,9 +3,9 @@
 This file is the container's whole program. It runs with ``python3 -c`` on a stock image, so it may use only the
 standard library. Kubernetes expands variable references in a command, so the file must contain no dollar sign.
 
-The sidecar takes measurements but does not decide test results, and it listens only on loopback. It reads the current
-``Step`` from a file that the kubelet fills from an annotation, and prints a ``Tick`` with its measurements several
-times a second.
+The sidecar only measures; it does not decide whether a test passed. It listens only on loopback. The current ``Step``
+arrives in a pod annotation, which is mounted as a file. The sidecar prints its measurements as a ``Tick`` several times
+a second.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class Tick(TypedDict):
     - ``waiting_since``: the start time of the oldest unfinished request, or 0 if there is none.
     - ``opened``, ``open``: how many connections the application has opened to the dependency, and how many are still
       open.
-    - ``unreachable``: how often the forwarder could not connect to the real dependency.
+    - ``unreachable``: how many times the sidecar failed to connect to the real dependency.
     """
 
     number: int

@@ -104,7 +104,9 @@ def read_toxics(api: ToxiproxyApi) -> list[Toxic]:
 
 
 def zero_short_delay(api: ToxiproxyApi, toxic: Toxic) -> bool:
-    """Disable a latency toxic of up to 5 seconds by setting its delay to zero. Return whether that worked.
+    """Disable a latency toxic by setting its delay to zero, and return whether that worked.
+
+    Toxics with a delay of more than 5 seconds, including jitter, are left unchanged.
 
     Normally, toxiproxy must interrupt every connection to update or remove a toxic, so one stalled client can block the
     change. To avoid that, this function sends an update with a deliberately invalid ``toxicity``. toxiproxy applies the

@@ -66,8 +66,7 @@ class CloudWorld:
     Requires the ``demo`` extra (moto). A process can have only one ``CloudWorld`` at a time.
 
     The target kinds are ``instance``, ``asg``, ``member`` (an instance in an Auto Scaling group) and those in
-    ``aws_samples``. ``role`` is an optional IAM role that lets a fault schedule the restart of an instance that it
-    stops.
+    ``aws_samples``. ``role`` is an optional IAM role for scheduling the restart of stopped instances.
     """
 
     fleet, key = "conformance", b"a key that only tests have"
@@ -209,7 +208,7 @@ class CloudWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Yield connections to another AWS account and another region, for testing misdirected reverts."""
+        """Yield connections to a different AWS account and region, to test reverting a fault in the wrong place."""
         del target  # both places are empty
         aws = self._aws
         settings = replace(aws.settings, regions=(_OTHER_REGION,))

@@ -15,7 +15,7 @@ FOREIGN_VALUE = "theirs00"
 """The value that a simulated third party writes. It is a valid name, image, label, hostname and base64 string."""
 
 _NAME_KEYS = ("name", "key", "ProcessName")
-_JSON_TYPES = "a dict containing only dict, list, str, int, float, bool and None, with no tuple, set, date or NaN"
+_JSON_TYPES = "a dict that uses only JSON types: dict, list, str, int, float, bool, None (no tuple, set, date or NaN)"
 
 
 def changed_paths(old: Json, new: Json) -> list[Path]:

@@ -114,7 +114,7 @@ class KubernetesWorld:
         return list(self._server.asked)
 
     def always(self) -> Collection[tuple[str, ...]]:
-        """Return the permissions that every installation has, for finding and reading targets and their annotations."""
+        """Return the permissions to find and read targets and their annotations. Every installation has these."""
         return _GRANTED_TO_EVERY_FLEET
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
@@ -177,7 +177,7 @@ class KubernetesWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Yield a connection to a new cluster that has copies of the target's objects, but no record of any fault."""
+        """Start a second cluster that has a copy of the target but no record of any fault, and yield a connection."""
         server = RecordingServer([])
         server.cluster.random.seed("another cluster")  # the same seed would generate the same UIDs
         server.cluster.store.remove(self._key_of(_KUBE_SYSTEM))
@@ -272,9 +272,9 @@ def _object_name(obj: dict[str, Any]) -> str:
 
 
 def _marked_name(obj: dict[str, Any]) -> str:
-    """Return an object's name. For a ReplicaSet, add a hint that it inherited the fault's mark from its Deployment."""
+    """Return the name of an object that has a fault's mark. For a ReplicaSet, also explain how to remove the mark."""
     copied = (
-        " (copied from the Deployment; use the simian_army.copies module to remove the mark)"
+        " (the mark was copied from the Deployment; remove it with simian_army.copies.remove_replicaset_marks)"
         if obj["kind"] == "ReplicaSet"
         else ""
     )
@@ -282,10 +282,12 @@ def _marked_name(obj: dict[str, Any]) -> str:
 
 
 def _without_server_fields(obj: Json) -> dict[str, Any]:
-    """Prepare an object for comparison by removing its status, cluster-generated metadata and any fault's mark.
+    """Return a copy of an object without the fields that tests should ignore when comparing snapshots.
 
-    The mark (the signed record of an active fault) comes with a human-readable annotation, which is removed here only
-    if the mark is present. That way, the comparison catches a revert that removes the mark but forgets the annotation.
+    These are the status, the metadata that the cluster generates, and the mark that identifies an active fault.
+
+    Faults also add a human-readable annotation, which is ignored only while the mark is present. A test therefore fails
+    if a revert removes the mark but leaves that annotation behind.
     """
     metadata = {key: value for key, value in obj["metadata"].items() if key not in _SERVER_FIELDS}
     annotations = (marks.ANNOTATION, *_CONTROLLER_ANNOTATIONS, *((marks.ABOUT,) if marks.is_marked(obj) else ()))

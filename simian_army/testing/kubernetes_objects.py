@@ -40,7 +40,10 @@ def target_objects(kind: str, name: str) -> list[Obj]:
 
 
 def copy_as(obj: Mapping[str, Any], name: str) -> Obj:
-    """Copy the object, giving it a new name, the opt-in labels and (unless it is a node) the test namespace."""
+    """Return a renamed copy of the object with the opt-in labels added.
+
+    The copy is in the test namespace, unless it is a node.
+    """
     given = obj.get("metadata") or {}
     metadata = {**given, "name": name, "labels": {**OPT_IN_LABELS, **(given.get("labels") or {})}}
     return {**obj, "metadata": metadata if obj["kind"] == "Node" else {**metadata, "namespace": NAMESPACE}}

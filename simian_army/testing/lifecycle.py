@@ -62,12 +62,13 @@ def require_evidence(result: Evidence) -> Evidence:
 
 
 class FaultHarness(RenamedValue):
-    """Creates faults of one kind on a test platform (``world``), and drives them through their lifecycle.
+    """A test harness that prepares, injects and reverts one kind of fault.
 
-    - ``make``: the class that implements the fault kind.
+    - ``make``: the class that implements the fault.
+    - ``world``: the test environment, such as a simulated cluster.
     - ``params``: the fault's parameters in this test case.
-    - ``target_kind``: the kind of target to create, if different from the one that the class declares.
-    - ``others``: one harness for each additional test case of the same fault kind.
+    - ``target_kind``: the kind of target to create. Defaults to the kind that the class declares.
+    - ``others``: the harnesses for this fault's other test cases.
     """
 
     make: Callable[[Any], FaultKind]

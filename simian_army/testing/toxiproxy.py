@@ -26,7 +26,10 @@ _ONE_MILLISECOND = {
 
 
 class LinkWorld:
-    """An embedded toxiproxy server. Each target proxy starts with an unrelated toxic that faults must not change."""
+    """An embedded toxiproxy server for testing faults.
+
+    Each target proxy starts with a third-party toxic, so that tests can check that a fault leaves it alone.
+    """
 
     fleet, key = "conformance", b"a key that only tests have"
 
@@ -58,7 +61,8 @@ class LinkWorld:
     def look(self) -> Json:
         """Return a snapshot of every proxy and its toxics.
 
-        Unlike on other platforms, marks are included, because a fault's toxic also serves as its mark.
+        On other platforms, snapshots omit the mark that identifies an active fault. That is not possible here, because
+        the mark is part of the toxic itself.
         """
         host = self._server.url.removeprefix("http://")
         return {f"proxy {host}/{name}": proxy for name, proxy in self._proxies().items()}

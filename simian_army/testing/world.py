@@ -54,14 +54,14 @@ class World(Protocol):
         ...
 
     def asked(self) -> Sequence[tuple[str, ...]]:
-        """Return the permissions used by the requests made so far, across all connections created by ``port``.
+        """Return the permissions that have been used so far, on any connection created by ``port``.
 
         The format matches a fault kind's ``permissions``. The result is empty if the platform has no permissions.
         """
         ...
 
     def always(self) -> Collection[tuple[str, ...]]:
-        """Return the permissions that are needed regardless of the fault kind: those to find and read targets."""
+        """Return the permissions for finding and reading targets, which every kind of fault needs."""
         ...
 
     def change(self, target: Target, before: Json) -> None:
@@ -77,7 +77,7 @@ class World(Protocol):
         ...
 
     def forge(self, target: Target, mark: Mark) -> None:
-        """Simulate forgery by a user with no signing key: write ``mark`` to the target, replacing any existing one."""
+        """Write a forged mark to the target, as a user without the signing key could. Replace any existing mark."""
         ...
 
     def strip(self, target: Target) -> None:

@@ -1,4 +1,4 @@
-"""Track when each rollout attempt and each canary step began, so that it is judged only on its own samples.
+"""Track when each rollout attempt and canary step began, so that earlier samples do not affect its verdict.
 
 Neither Argo Rollouts nor Flagger sends a start time, so the time of the first request for a verdict is used instead.
 The state is held only in memory, so the current step starts over after a restart.
@@ -50,7 +50,7 @@ class Analyses(Struct):
     _current: dict[Hashable, Analysis] = field(default_factory=dict)
 
     def poll(self, rollout: Hashable, now: float, *, revision: str | None = None, step: str | None = None) -> Analysis:
-        """Return a rollout's current canary analysis, starting a new one if the last attempt or step has ended.
+        """Return a rollout's current canary analysis. Start a new one after a failure, or for a new revision or step.
 
         Pass ``revision`` if the rollout controller reuses one release name for all revisions, as Flagger does. Samples
         from earlier revisions are then excluded. Pass ``step`` if the controller advances one step after each passing

@@ -87,7 +87,7 @@ MISTAKES = {
         ("{also: [{label: a, annotation: b, value: x}]}", ".also[0]: specify exactly one of `label` or `annotation`"),
         ("{also: [{label: a b, value: x}]}", ".also[0].label: 'a b' is not a valid label key"),
         ("{also: [{label: simian-army/latency, value: x}]}", ".also[0].label: Simian Army's own labels do not need to be listed"),
-        ("{also: [{annotation: kubernetes.io/config.mirror, value: x}]}", ".also[0].annotation: this key cannot be"),
+        ("{also: [{annotation: kubernetes.io/config.mirror, value: x}]}", ".also[0].annotation: the cluster sets this"),
         ("{also: [{label: a, value: x, faults: []}]}", ".also[0].faults: must list at least one fault"),
         ("{also: [{label: a, value: x}, {label: a, value: y}]}", ".also[1]: a is listed twice"),
         ("{also: [{label: kube-monkey/enabled, value: enabled, faults: [node-cordon]}]}", ".also[0].faults[0]: node-cordon: kube-monkey/enabled cannot enable this fault"),

@@ -90,12 +90,12 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     (annotated("service.beta.kubernetes.io/aws-load-balancer-type", "nlb-ip"), "type is nlb-ip: the load balancer"),
     (
         annotated("cloud.google.com/neg", '{"exposed_ports": {"80": {}}}'),
-        "cloud.google.com/neg indicates a network endpoint group: the load balancer",
+        "cloud.google.com/neg shows that a network endpoint group is in use: the load balancer",
     ),
     *(
         (
             annotated("cloud.google.com/neg-status", odd),
-            "cloud.google.com/neg-status indicates a network endpoint group",
+            "cloud.google.com/neg-status shows that a network endpoint group is in use",
         )
         for odd in ("?", "[]", '{"network_endpoint_groups": 5}', "[" * 100_000)
     ),
@@ -213,7 +213,7 @@ def test_the_cookies_that_openshift_adds_by_default_are_a_warning() -> None:
         port = used_by(**{"routes.route.openshift.io": [route]})
         return find_endpoint_users(port, port.obj).warnings
 
-    assert warnings({})[0].startswith("Route x will lose OpenShift's default session affinity")
+    assert warnings({})[0].startswith("Route x uses OpenShift's default session affinity, which will not work")
     assert not warnings({"haproxy.router.openshift.io/disable_cookies": "true"})
 
 

@@ -85,7 +85,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (configmap(), {"key": "a", "value": "1"}, "already has the requested value"),
         (configmap(), {"key": "a", "value": 2}, "value is 2; use a string"),
         (configmap(), {"key": "a", "change": "dns"}, "`change: dns` found no URL"),
-        (configmap(data={}, binaryData={"a": "AAEC"}), {"key": "a", "change": "dns"}, "use set, remove or empty"),
+        (configmap(data={}, binaryData={"a": "AAEC"}), {"key": "a", "change": "dns"}, "use `set`, `remove` or `empty`"),
         (configmap(immutable=True), KEY, "is immutable"),
         (configmap({"name": "kube-root-ca.crt"}), KEY, "Kubernetes manages this ConfigMap and would undo the change"),
     ],

@@ -99,7 +99,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (
         with_policies(policy("front", WEB, ingress=[{}])),
-        "front restricts access.* add a NetworkPolicy that selects app.kubernetes.io/managed-by=simian-army",
+        "front restricts access.* add a NetworkPolicy .* for pods labelled app.kubernetes.io/managed-by=simian-army",
     ),
     (
         with_policies(policy("out", {}, egress=[{"ports": [{"port": 53}]}])),

@@ -69,7 +69,12 @@ def test_a_guard_that_changes_slowly_needs_more_time() -> None:
 
     problems = Judge([LATENCY]).check_before([slow], [latencies(2)])
 
-    assert problems == ["latency: consecutive samples are correlated, so at least 84 are needed (60 planned)"]
+    assert problems == [
+        (
+            "latency: at least 84 samples are needed because consecutive samples are correlated, "
+            "but the comparison would collect only 60"
+        )
+    ]
 
 
 def test_two_samples_past_a_hard_limit_stop_the_fault() -> None:

@@ -75,7 +75,7 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
         ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "in 20 of 60 samples, the affected group reports a nonzero"),
         ([-1] * 60, [1] * 60, UNCLEAR, "negative in 60 of 60 samples; a percentage of a negative value is meaningless"),
         ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: found 5, but need 7"),
-        (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, ", because correlated samples are averaged in blocks"),
+        (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, ", because the samples are correlated and every"),
     ],
     ids=["of zero", "often of zero", "negative", "few", "alike"],
 )
@@ -161,9 +161,9 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
         ("time,latency\nmonday,1", "", "new.csv:2: 'monday' is not a valid time"),
         ("time,latency\n1,fast", "", "new.csv:2: 'fast' is not a number: set latency"),
         ("time,latency\n1,2,3", "", "new.csv:2 has 3 values, but the header has 2 columns"),
-        ("1,2\n3,4", "", "new.csv:1 is not a valid header"),
+        ("1,2\n3,4", "", "new.csv:1: invalid header"),
         ("time,latncy\n1,2", "", "no metric in common: latncy and latency"),
-        ('{"latency": 1}', "", "new.csv is not a list of samples"),
+        ('{"latency": 1}', "", "new.csv must contain a list of samples"),
         ("time,latency\n1,2", "--allow latncy=5%", "there is no metric 'latncy'; did you mean latency?"),
         ("time,latency\n1,2", "--allow little", "'little' is not a valid threshold: use 10% for an increase"),
         ("time,latency\n1,2", "--fatal 0.5", "'0.5' is not a valid factor"),
@@ -319,7 +319,7 @@ def test_a_label_stays_text_in_the_log_of_a_pipeline(tmp_path: Path) -> None:
 def test_a_wrong_query_is_a_mistake_of_its_author(tmp_path: Path) -> None:
     answers: dict[str, Callable[[Request], Reply]] = {
         "parse error: unexpected": lambda _: Reply(400, {"status": "error", "error": "parse error: unexpected }"}),
-        "such as .* that cannot be matched between the groups being compared: aggregate the series": by_label(
+        "such as .* and their labels do not match between the two groups: aggregate the series": by_label(
             "pod", {"$members-1": 0.1, "$members-2": 0.1}
         ),
         "5001 series, but the limit is 5000": by_label("path", dict.fromkeys(map(str, range(5001)), 0.1)),

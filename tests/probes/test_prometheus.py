@@ -101,7 +101,10 @@ def test_a_query_is_filled_with_the_values_of_the_target() -> None:
         (
             'up{a="$node"}',
             pod(),
-            "has no value for $node; remove that placeholder, or restrict the probe to monkeys whose targets have a value for it",
+            (
+                "has no value for $node; remove it from the query, "
+                "or use this probe only with monkeys whose targets have that value"
+            ),
         ),
         ('up{a="$name"}', pod("\ud800"), "cannot be used in a query"),
     ):

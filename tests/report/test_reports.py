@@ -244,7 +244,7 @@ def test_a_game_day_shows_the_steady_state_of_the_step_that_broke_it(ledger: Sql
     assert [step.text for step in report.advice] == [
         "Check whether health page shop has since recovered",
         "Check whether shop/web is healthy now",
-        "Find and fix the cause. The fault may not be responsible, because the errors continued after it ended",
+        "Find and fix the cause. The errors continued after the fault ended, so they may be unrelated to it",
         "To allow faults on this workload again, record the cause of the failure",
     ]
     assert (second.name, second.status) == ("Step 2: A node is lost", "skipped")

@@ -70,7 +70,7 @@ def test_a_full_limit_of_the_fleet_denies_every_target(limits: Limits, recent: A
         (
             Limits(per_zone=1),
             open_fault(),
-            "1 of 1 allowed faults are active in zone a, counting 1 whose zone is unknown (per_zone)",
+            "1 of 1 allowed faults are active in zone a, including 1 whose zone is unknown (per_zone)",
         ),
         (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"the limit is 1 fault at a time (19% of 10 pods in {WEB}), and 1 other fault is active (max_percent)"),
         (Limits(max_percent_namespace=25), open_fault(), "the limit is 1 fault at a time (25% of 7 pods in namespace shop), and 1 other fault is active (max_percent_namespace)"),

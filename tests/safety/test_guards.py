@@ -336,7 +336,7 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert verdict.fix and verdict.fix.value == "simian revert run-uid-x --force --reason TEXT"
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
-    assert "no stuck fault has the same kind or workload as this one" in allowed(guard(scene(recent=[stuck(cart)])))
+    assert "only other fault kinds on other workloads are stuck" in allowed(guard(scene(recent=[stuck(cart)])))
     assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "no fault is stuck after a failed revert"
     nodes = (node("n1"), node("n2"))
     assert denied(guard(scene(nodes[0], "node-taint", recent=[stuck("", target="uid-n2")], peers=nodes)))
@@ -368,7 +368,7 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "only other workloads have failed runs awaiting analysis (1 in total)" in allowed(
+    assert "all failed runs awaiting analysis (1 in total) are on other workloads" in allowed(
         guard(scene(recent=[failed_run(cart)]))
     )
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"

@@ -100,7 +100,7 @@ def test_what_a_fault_stops_decides_what_is_checked() -> None:
     )
     assert (
         denied(GUARD(scene(kind="odd")))
-        == "cannot determine which targets odd stops (its `unavailable` option is not set)"
+        == "cannot determine what the odd fault would take down (its `unavailable` option is not set)"
     )
     by_effect = replace(GUARD, stops_by={"node-drain": lambda fault: NOBODY if fault.params else BLAST_RADIUS})
     assert denied(drain("web-1", guard=by_effect, group_health={}))

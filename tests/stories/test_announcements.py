@@ -97,8 +97,8 @@ def test_a_run_that_nobody_could_be_told_of_in_time_is_dropped(shop: Shop, chat:
     with announcing(shop, chat) as agent:
         at = agent.announce(before=timedelta(minutes=13))
         assert (
-            "could not be notified in time: no agent was available to send the notification 15 min before the run"
-            in agent.run(at)
+            "could not be notified in time: "
+            "the notification was due 15 min before the run, but no agent was available to send it" in agent.run(at)
         )
         agent.wait_until(agent.next_run())
         assert "owners were not notified in advance" in agent.run(shop.clock.now())
@@ -142,7 +142,7 @@ def test_a_notice_that_cannot_be_recorded_allows_nothing(
 
 def test_a_workload_of_which_nobody_would_hear_is_not_selected(shop: Shop, chat: Receiver) -> None:
     with announcing(shop, chat, more="owners: [team-*], ") as agent:
-        assert "no entry in `notices` covers the `announced` event for targets without an owner" in agent.run(
+        assert "`notices` has no entry that sends `announced` events for targets without an owner" in agent.run(
             agent.announce()
         )
         shop.label("Deployment", "web", OWNER, "team-web")

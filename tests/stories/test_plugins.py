@@ -135,7 +135,7 @@ def test_check_says_which_guards_can_be_loaded(
     shop.configure(EVICT_PODS, safety=USE_GUARD)
     for name, words in (
         ("Allows", "guard theirs: loaded successfully"),
-        ("CannotBeCreated", "theirs: cannot be loaded"),
+        ("CannotBeCreated", "theirs: failed to load"),
     ):
         install(name)
         check.check(config=shop.config)

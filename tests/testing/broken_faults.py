@@ -283,7 +283,7 @@ class RaisesOtherErrors(ServiceCut):
             raise RuntimeError("the platform did not answer") from error
 
 
-@fails("timeouts", "meaning nothing changed")
+@fails("timeouts", "which is allowed only if nothing changed")
 class RefusesTheUnknown(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         try:

@@ -54,7 +54,8 @@ def test_a_slow_release_fails_and_the_worst_metric_comes_first(judge: Judge) -> 
 def test_a_limit_counts_whenever_it_was_broken(after: int) -> None:
     new = [0.1, 0.6, 0.7, *[0.1] * after]
     judged = judge_so_far([Metric("latency", role="guard", limit=0.5)], [new], [[0.1] * len(new)])
-    assert (judged.verdict, "in two consecutive samples; the limit is 0.5" in judged.reason) == ("fail", True)
+    assert judged.verdict == "fail"
+    assert "for two consecutive samples in the affected group; the limit is 0.5" in judged.reason
 
 
 def test_a_cold_start_does_not_count(judge: Judge) -> None:

@@ -40,7 +40,7 @@ class ForgottenLedger(Value):
 
     def __str__(self) -> str:
         if not self.place.startswith(SQLITE):
-            return f"the configured ledger is empty, but the file {self.place} was left behind by a previous ledger"
+            return f"the configured ledger is empty, but another ledger was in use before (found its file {self.place})"
         return (
             f"the previous ledger, {self.place}, has {' and '.join(self.in_force) or 'events'} that the "
             "current ledger lacks"
@@ -52,8 +52,8 @@ class ForgottenLedger(Value):
         command = simian("audit copy --from {}", self.place if self.place.startswith(SQLITE) else "URL")
         to = " to a new, empty ledger" if self.present_has_events else ""
         return (
-            f"copy the previous ledger{to} with `{command}`, or move {self.place.removeprefix(SQLITE)} to another "
-            "directory to continue without its history"
+            f"copy the previous ledger{to} with `{command}`; or, if you do not need the old events, "
+            f"move {self.place.removeprefix(SQLITE)} to another directory"
         )
 
 
@@ -109,9 +109,9 @@ def refuse_to_forget(context: Context) -> None:
 
 
 def _is_of(loaded: LoadedConfig, ledger: SqlLedger, file: Path) -> bool:
-    """Return whether ``ledger`` appears to belong to this fleet, whose configuration is ``loaded``.
+    """Guess whether ``ledger`` belongs to the fleet that is configured in ``loaded``.
 
-    The ledger's location does not prove this, because several fleets can share a directory.
+    Being in the same directory is not enough, because several fleets can share one.
     """
     for event in ledger.read({"phase": Phase.CONFIGURED}, newest_first=True):
         return Path(ConfigData.of(event).file).name == loaded.file.name
@@ -145,10 +145,10 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 
 
 def _is_held(context: Context, intent: AuditEvent) -> bool:
-    """Return whether a fault from an earlier ledger may still be active, given that no revert is recorded there.
+    """Return whether a fault may still be active. ``intent`` comes from an earlier ledger that shows no revert.
 
-    The current ledger is checked too, because an agent may later have found and reverted the fault, using a watchdog
-    record or an annotation or tag on the target.
+    The revert may be in the current ledger instead. An agent does not need the earlier ledger to find the fault: it can
+    use a watchdog record, or an annotation or tag on the target.
     """
     if not IntentData.of(intent).is_held or intent.embedded != context.loaded.settings.platforms.embedded:
         return False

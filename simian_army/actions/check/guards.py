@@ -30,7 +30,7 @@ def check_guard_plugins(guards: Sequence[Guard]) -> Iterator[Evidence]:
     for guard in guards:
         if isinstance(guard, MissingGuard):
             hint = "every fault is denied until you fix this guard or remove it from `safety.guards`"
-            yield Evidence(holds=False, detail=f"guard {guard.name}: cannot be loaded: {guard.error}; {hint}")
+            yield Evidence(holds=False, detail=f"guard {guard.name}: failed to load ({guard.error}); {hint}")
         if isinstance(guard, ThirdPartyGuard):
             yield Evidence(holds=True, detail=f"guard {guard.name}: loaded successfully")
 

@@ -94,8 +94,8 @@ def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequ
     """Report which workloads an ``immune.watch`` entry applies to, and try out its probes on the first of them."""
     if not own:
         why = (
-            "does not apply to any workload: nothing matches, or all matching workloads are opted out, protected or "
-            "covered by an earlier entry"
+            "does not apply to any workload: either it matches none, or the ones it matches are all opted out, "
+            "protected or already covered by an earlier entry"
         )
         question = app.context.loaded.mistake(key, why, "check the names in this entry's `select` section")
         yield Evidence(holds=True, detail=str(question), facts={ASKED: True})

@@ -105,7 +105,7 @@ def target_questions(
 def _about_limits(
     loaded: LoadedConfig, number: int, entry: ConfiguredMonkey, found: Sequence[Target], context: EngineContext
 ) -> Iterator[OddSetting]:
-    """Yield a warning for each mode or budget setting that would cause some of a monkey's runs to inject nothing.
+    """Yield warnings about settings that hold a monkey back, such as a `mode` that selects no targets.
 
     ``number`` is the monkey's index in the configuration, and ``found`` holds the targets that it selects.
     """
@@ -205,7 +205,10 @@ def cluster_questions(loaded: LoadedConfig, cluster: Kubernetes) -> Iterator[Evi
         with suppress(SimianError):
             names = [str(found["metadata"]["name"]) for found in cluster.list_namespace(kind, "", OPT_OUT)]
             if names:
-                detail = f"{OPT_OUT} on {kind} {', '.join(names)} does not protect pods: label the pods' workloads too"
+                detail = (
+                    f"the label {OPT_OUT} on {kind} {', '.join(names)} does not protect any pods; "
+                    "to protect them, add the label to their workloads too"
+                )
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
 
 
@@ -266,8 +269,8 @@ def _about_blackouts(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) 
             first = today + (weekday - today.weekday()) % 7 * DAY
             if not covering_windows(guard.windows, datetime.combine(first, time(0), guard.zone), guard.zone):
                 message = (
-                    f"no blackout covers {first:%A} before {night.end:%H:%M}: "
-                    "an overnight window applies only to nights that start on a listed weekday"
+                    f"no blackout covers {first:%A} before {night.end:%H:%M}, because that night starts on "
+                    f"{first - DAY:%A}, which is not in `weekdays`"
                 )
                 yield f"{key}.weekdays", message, f"add {first - DAY:%a}".lower()
 

@@ -79,7 +79,9 @@ def _other_writers(
             yield Evidence(holds=True, detail=str(detail), facts={ASKED: True})
         else:
             yield _problem(
-                loaded, found, f"{ADVICE}. If this {noun} replaced {writer}, the next run will clear the error"
+                loaded,
+                found,
+                f"{ADVICE}. If this {noun} has replaced {writer}, the error will go away after the next run",
             )
 
 

@@ -117,7 +117,8 @@ def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment:
             _skip_steps(cluster, rollout, target, template)
         except SimianError as error:
             problems.append(
-                f"the Rollout's steps could not be skipped and may run again ({error}): fully promote the Rollout"
+                f"Argo may run the Rollout's steps again, because skipping them failed ({error}): "
+                "fully promote the Rollout to skip them"
             )
         # Do this last: right after the patch, the controller writes so often that our update would conflict.
         problems.append(give_back_fields(cluster, target, deployment or found))

@@ -25,7 +25,10 @@ _BUSY = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
 class Hook(Value):
-    """The webhook configured in ``immune.hook``. ``mask`` redacts secrets, and setting ``stopping`` cancels retries."""
+    """The webhook that is notified of failed rollouts (``immune.hook``).
+
+    ``mask`` redacts secrets from error messages. Retries end once the ``stopping`` event is set.
+    """
 
     server: ProbeServer
     mask: Callable[[str], str]
@@ -36,7 +39,7 @@ class Hook(Value):
         return f"the hook at {self.server.host}"
 
     def hand_over(self, case: Json) -> str:
-        """Notify the webhook of a failed rollout, and return a message that states whether it accepted the request.
+        """Report a failed rollout to the webhook. Return a message that describes whether the delivery succeeded.
 
         The request is retried with the same ID if there is no response, or if the status is 408, 429 or 5xx. The
         response body is ignored, because it may echo a secret.

@@ -50,7 +50,7 @@ def check_rollback(cluster: Kubernetes, namespace: str, workload: Json, template
     shared = [f"{kind} {name}" for kind, name in sorted(required & in_use)]
     kept = sorted(_removed_fields(template, current, "")) if _is_merged_by_client(workload) else []
     warnings = (
-        ("the rollback requires these objects, but their existence could not be verified", unchecked),
+        ("could not check whether the objects needed for the rollback still exist", unchecked),
         ("`kubectl apply` and `helm upgrade` will keep these restored fields even if the manifest omits them", kept),
         ("a rollback does not undo changes to these objects", shared),
     )

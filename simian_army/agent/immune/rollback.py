@@ -20,7 +20,7 @@ OPT_IN = "simian-army/rollback"
 """A workload opts in to automatic rollbacks by setting this label to ``enabled``."""
 
 ANOTHER = "another rollout has started"
-UNSEEN = "another rollout may have started: the workload has a spec change that its controller has not observed yet"
+UNSEEN = "another rollout may have started: the workload's spec has changed, and its controller has not caught up yet"
 
 _TEMPLATE = ("spec", "template")
 _ANNOTATIONS = ("metadata", "annotations")

@@ -108,10 +108,11 @@ def remember(known: Mapping[str, Revision], found: Mapping[str, Revision]) -> di
 
 
 class RolloutSteadyState(Value):
-    """The steady-state probes to run after a rollout, with a filter that selects the workloads to check.
+    """The probes that check a workload's health after a rollout.
 
-    ``name`` identifies the probes in ledger events. It is the name of the monkey that defines them, or ``immune/NAME``
-    for an entry in ``immune.watch``.
+    - ``name``: the name shown in ledger events. Probes defined by a monkey use that monkey's name, and probes defined
+      under ``immune.watch`` use ``immune/NAME``.
+    - ``selects``: returns True if the probes apply to the given workload.
     """
 
     name: str
@@ -139,8 +140,8 @@ def selecting(selector: Selector, protected: tuple[str, ...]) -> Callable[[Targe
 class MonkeyGroups(Struct):
     """A cache of the workloads that a monkey may inject faults into.
 
-    The cache is filled in advance, by listing the monkey's targets (usually pods). Once a rollout has started, a
-    workload's pods may already be gone.
+    The workloads are found by listing the monkey's targets, usually pods. This has to be done in advance: during a
+    rollout, a workload may have no pods to list.
     """
 
     context: EngineContext

@@ -67,9 +67,11 @@ class RolloutSettings(Value):
 class ImmuneSystem(Struct):
     """Monitors workloads after faults and rollouts. Create a new instance each time the agent becomes the leader.
 
-    ``after_fault`` is how many seconds to keep checking the steady state after a fault; 0 disables this. Faults are
-    read from the ledger, so a new leader can resume the checks. Rollouts are detected by comparing revisions, so a
-    rollout is missed if no agent is the leader at the time. ``rollouts`` is None if rollouts are not watched.
+    - ``after_fault``: how many seconds to keep checking the steady state after a fault; 0 disables this.
+    - ``rollouts``: the settings for monitoring rollouts; None disables this.
+
+    A new leader finds recent faults in the ledger and resumes their checks. It cannot do that for rollouts, which it
+    detects by seeing a revision change. A rollout that happens while there is no leader is therefore missed.
     """
 
     engine: Engine
@@ -89,7 +91,9 @@ class ImmuneSystem(Struct):
         return self.engine.context
 
     def run_once(self) -> None:
-        """Probe the monitored workloads once, then look for new rollouts and recently ended faults to monitor.
+        """Probe each monitored workload once, then look for more workloads to monitor.
+
+        Monitoring starts when a workload begins a rollout, or when a fault on it ends.
 
         Raises:
             LedgerError, PlatformError: the ledger or the workloads could not be read; the next round tries again.

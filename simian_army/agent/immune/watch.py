@@ -18,7 +18,10 @@ from simian_army.results.measuring import SteadyStateRecord
 from simian_army.results.record import ROLLBACK_CHECK
 
 BAD_IN_A_ROW = 3
-"""The steady state is violated once a probe fails this many times in a row. Occasional failures are normal."""
+"""How many times in a row a probe must fail before the steady state counts as violated.
+
+One failure is not enough, because probes occasionally fail even on a healthy workload.
+"""
 
 STALLED_AFTER = 600.0
 """A rollout counts as stalled once its number of ready, updated pods has not grown for at least this many seconds.
@@ -35,7 +38,8 @@ class Watch(Struct):
     - ``was_good``: whether the steady state held before the rollout. If None, it is determined from the first samples.
     - ``progress``: the rollout's latest state, which is no longer updated once the rollout completes.
     - ``most_serving``: the highest number of new pods that were ready at the same time.
-    - ``gap_ends``: the deadline for the first new pod to be ready, if downtime is expected, as with ``Recreate``.
+    - ``gap_ends``: when the expected downtime must be over. Some rollout strategies, such as ``Recreate``, stop all old
+      pods before a new one is ready.
     """
 
     record: SteadyStateRecord

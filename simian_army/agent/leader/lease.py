@@ -1,7 +1,7 @@
 """The leader lease ensures that a fleet has only one leader. A background thread renews the lease before it expires.
 
-``RenewedLease`` implements the timing for all stores. A store is a resource that only one process can hold: a
-Kubernetes Lease, a PostgreSQL lock or a locked file (see the other modules in this package).
+The lease can be backed by a Kubernetes Lease, a PostgreSQL lock or a file lock (see the other modules in this package).
+``RenewedLease`` handles renewal and expiry for all three.
 
 The Kubernetes client library also implements leader election, but it lets a leader that has lost its Lease keep
 working.
@@ -167,7 +167,7 @@ class RenewedLease(Struct):
         return taken is not False
 
     def _longest_wait(self) -> float:
-        """Return the monotonic time by which the lease will have expired if its current holder has died."""
+        """Return when to stop waiting for the lease, in monotonic time. A dead holder's lease expires by then."""
         return self.clock.monotonic() + self.duration + 2 * self.interval
 
     def _end_if_sent_now(self) -> tuple[float, datetime]:

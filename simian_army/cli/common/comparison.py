@@ -23,7 +23,7 @@ LISTED_LOSSES = 5
 """The maximum number of metrics in the table of regressions since the baseline."""
 
 LISTED_RELEASES = 8
-"""How many recent releases are listed to show the trend of the worst metric."""
+"""How many recent releases to include when printing the worst metric's trend."""
 
 
 def print_comparison(compared: Compared, more: str, *, as_json: bool) -> None:

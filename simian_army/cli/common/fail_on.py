@@ -33,8 +33,9 @@ FailOnOption = Annotated[
     FailOn | None,
     typer.Option(
         "--fail-on",
-        help="Exit with code 1 if the target (or the monkey, if no target is given) has a failed run awaiting "
-        "`simian analyse` or a fault that could not be reverted. With not-tested, also fail if nothing was tested.",
+        help="Exit with code 1 if a failed run still needs `simian analyse`, or if a fault could not be reverted. "
+        "This covers the target's runs, or the monkey's runs if you give no target. "
+        "With not-tested, also fail if nothing was tested.",
     ),
 ]
 
@@ -44,8 +45,8 @@ def run_test(
 ) -> int:
     """Call ``run`` and return its exit code, or 1 if the ``--fail-on`` condition is met.
 
-    ``tests`` lists what is being tested, as (monkey, target) pairs. With ``--fail-on``, the exit code is also 1 if any
-    pair has an unresolved failure from an earlier run.
+    With ``--fail-on``, an unresolved failure from an earlier run of the same tests also gives exit code 1. ``tests``
+    identifies those tests as (monkey, target) pairs.
     """
     if fail_on is None:
         return run().exit_code

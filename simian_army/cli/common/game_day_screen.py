@@ -46,8 +46,8 @@ from simian_army.results.record import read_record
 class Screen(Struct):
     """Prints a game day's progress and result. With ``as_json``, only the result goes to stdout.
 
-    If printing fails, the screen sets ``stop`` to end the game day, as Ctrl-C would. It raises the error only after all
-    faults are reverted.
+    If printing fails, ``stop`` is set, which ends the game day as Ctrl-C would. The error is raised later, once all
+    faults have been reverted.
 
     - ``reports``: the files to write the full report to.
     - ``_announced``: the steps that have been shown as started, but not yet as finished.

@@ -1,6 +1,6 @@
 """Follow a game day in a terminal.
 
-This module shows the game day's progress, reads the user's commands, and detects whether its process has died.
+Show its progress, read the user's commands, and detect when the process running the game day has died.
 """
 
 from __future__ import annotations

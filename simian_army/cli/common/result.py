@@ -21,9 +21,9 @@ COLORS: Mapping[Word, str] = {"failed": "red", "inconclusive": "yellow", "not te
 STEADY_STATE_COLORS = {"held": "green", "broken": "red", "inconclusive": "yellow"}
 
 STILL_WATCHED = timedelta(minutes=1)
-"""Monitoring of a rollout is assumed to have stopped after this much time without a new ledger event.
+"""If a rollout has had no ledger events for this long, assume that the agent is no longer monitoring it.
 
-During monitoring, samples are written at shorter intervals.
+An agent that is still monitoring the rollout records samples more often than this.
 """
 
 

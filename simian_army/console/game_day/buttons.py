@@ -44,8 +44,9 @@ class DayFile(Value):
 class Starter(Struct):
     """Runs the game days that users start from the console, each in its own thread, until the console exits.
 
-    ``_led`` maps each game day's id to its future, and ``_stops`` maps that future to the event that stops the game
-    day. ``_read`` caches each parsed file with its inode, change time and size.
+    - ``_led``: the ``Future`` for each game day's result, by game day ID.
+    - ``_stops``: for each ``Future``, the event to set in order to stop that game day.
+    - ``_read``: a cache of parsed files. A file is parsed again if its inode, ctime or size changes.
     """
 
     console: Console
@@ -95,7 +96,7 @@ class Starter(Struct):
         return day in self._led and not self._led[day].done()
 
     def error(self, day: str) -> str:
-        """Return the error message if this console ran the game day and it crashed, or else an empty string."""
+        """Return the error that crashed a game day started from this console, or an empty string if there is none."""
         thread = self._led.get(day)
         return str(thread.exception() or "") if thread and thread.done() else ""
 

@@ -31,7 +31,7 @@ STEP, PLANNED, PAUSE, WAITED, OPEN_END = "step", "planned", "pause", "waited", "
 """
 
 OPEN_END_SHARE = 0.12
-"""The width at which to draw an open-ended wait, as a fraction of the rest of the timeline."""
+"""How wide to draw a wait that has no known end, as a fraction of the game day's known duration."""
 
 TICKS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200)
 """The possible intervals between axis ticks, in seconds."""
@@ -72,7 +72,7 @@ class Row(Value):
 class TimeLine(Value):
     """A game day's timeline.
 
-    ``now`` is the position of the current time, as a percentage of the width. It is None unless the game day is
+    ``now`` is where to draw the current time, from 0 (left edge) to 100 (right edge). It is None unless the game day is
     running.
     """
 

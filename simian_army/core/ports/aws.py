@@ -47,9 +47,9 @@ class AwsPort(Protocol):
     def get_all(self, targets: Sequence[Target], expected: str = "") -> Mapping[str, dict[str, Any]]:
         """Read several instances in one account and region. Return them as ``get`` does, keyed by target id.
 
-        Instances that are gone or unreadable are omitted. ``expected`` is an instance state, such as ``running``. An
-        instance in that state may be returned in a short form that is much faster to read, with only its ``State`` and
-        the ``Tags`` that record an active fault.
+        Instances that are gone or unreadable are omitted. For a much faster read, set ``expected`` to the state that
+        you expect, such as ``running``. Instances in that state may then come back with only their ``State`` and the
+        ``Tags`` that record an active fault.
         """
         ...
 

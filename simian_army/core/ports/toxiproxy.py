@@ -147,7 +147,7 @@ def check_toxics(fault: Fault) -> None:
     """
     toxics_from_params(fault)
     if fault.params.get("reset") is not None and _is_share(fault):
-        problem = "toxiproxy would also drop unsent data on the connections that are not reset"
+        problem = "toxiproxy would drop unsent data on every connection, not just the ones it resets"
         advice = "remove `toxicity`, or use `data_limit: 0` to close a fraction of the connections without a reset"
         raise Refused(
             f"`reset` cannot be combined with a toxicity of {fault.params['toxicity']:g}, because {problem}; {advice}"

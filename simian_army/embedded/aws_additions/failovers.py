@@ -1,4 +1,4 @@
-"""Shared code for simulating RDS and ElastiCache failovers, and for overriding API response fields in tests."""
+"""The base class for simulated RDS and ElastiCache failovers. It also lets tests modify moto's responses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from simian_army.embedded.aws_additions.base import Addition, AwsRequest, Body
 class Failovers(Addition):
     """Base class for simulated failovers. A failover advances one step on each ``DescribeEvents`` request.
 
-    - ``is_paused``: if True, reading the events does not advance failovers.
+    - ``is_paused``: if True, ``DescribeEvents`` requests do not advance the failovers.
     - ``fields``: values that override those in moto's ``Describe*`` responses, keyed by resource name.
     - ``failovers``: the names of the databases and caches for which a failover request was accepted.
     """

@@ -1,4 +1,7 @@
-"""Add Application Recovery Controller (ARC) zonal shifts and their related resource attributes to moto."""
+"""Extend moto to simulate zonal shifts in AWS Application Recovery Controller (ARC).
+
+This includes the resource attributes that relate to zonal shifts.
+"""
 
 from __future__ import annotations
 

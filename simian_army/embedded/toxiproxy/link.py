@@ -62,7 +62,7 @@ class ToxicPipe:
             await asyncio.gather(reading, return_exceptions=True)
 
     def add(self, toxics: Iterable[Toxic]) -> None:
-        """Apply toxics to this connection, each with a probability equal to its toxicity."""
+        """Apply toxics to this connection at random. A toxic's ``toxicity`` is its chance of being applied."""
         for toxic in toxics:
             if self._rng.random() < toxic.toxicity:
                 self._toxics.append(toxic)

@@ -32,16 +32,16 @@ class Frequency(Value):
 
 
 class FrequencyEstimate(Struct):
-    """Estimates how often each group is targeted, from the forecasts of many runs.
+    """Estimates how often each group, such as a Deployment, will receive a fault.
 
-    Runs pick their targets at random, so each predicted fault is split into fractional shares, which are credited to
-    all the candidates that could have been picked:
+    Targets are picked at random, so a real run may not pick the same ones as its forecast. The estimate therefore
+    divides the predicted number of faults among all the candidates:
 
     - By default, every eligible target gets an equal share.
     - If the monkey selects one target per group, every group gets an equal share.
     - If the monkey sets a rate for each group, the shares are proportional to those rates.
 
-    A group is left out if a guard permanently denies its faults and the forecast has no fault for it.
+    A group is left out if a guard permanently denies a fault on it, unless the forecast allows another fault there.
     """
 
     temporary: frozenset[str] = frozenset()
@@ -70,9 +70,9 @@ class FrequencyEstimate(Struct):
     def add_refused(self, checked_fault: CheckedFault) -> None:
         """Record a denied fault, and note whether the denial is permanent.
 
-        A denial is permanent if it comes from a guard outside ``self.temporary``, or needs a manual fix such as
-        adding replicas (``fix.change == "other"``). The estimate then omits the target's group, unless the forecast
-        includes another fault for that group.
+        Denials are permanent unless the guard is listed in ``self.temporary``. Those that need a manual fix, such as
+        adding replicas, are always permanent. A group with a permanent denial is left out of the estimate, unless the
+        forecast has another fault planned for it.
         """
         self._tried.add(group_label(checked_fault.fault.target))
         for verdict in denials(checked_fault.verdicts):

@@ -136,7 +136,7 @@ class SimulatedLedger(Struct):
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
         """Return an ``(INTENDED event, None)`` pair for each fault that has no outcome yet.
 
-        In ``Ledger.without_outcome``, the second item is the event that ended the fault. Here, it is always None.
+        The pairs match the return type of ``Ledger.without_outcome``, where the second item is the fault's end event.
         """
         begun = [_event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open]
         return [*((event, None) for event in begun), *self._stuck()]
@@ -159,10 +159,7 @@ class SimulatedLedger(Struct):
         return [*real, *earlier, *(event for event in simulated if event.run in runs)]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return an upper bound on the row number of the monkey's latest failure, or 0 if it has never failed.
-
-        Only the real ledger is queried, because simulated faults always pass.
-        """
+        """Look up the monkey's latest failure in the real ledger. Simulated faults never fail."""
         return self.real.last_bad_outcome(entry)
 
     def with_key(self, beginning: str, *, after: int = 0) -> Sequence[AuditEvent]:

@@ -120,8 +120,8 @@ class PreparedFault(Value):
     def prepare(self, fault: Fault) -> Json | None:
         """Call the real fault kind's ``prepare`` method, and return the undo data. The result is cached.
 
-        Skip the call and return None if the target already has an active fault. The call is also skipped for uncached
-        targets once the forecast has read the maximum number of targets.
+        Return None without making the call if the target already has an active fault, or if reading it would exceed the
+        number of targets that a forecast may read.
         """
         if not self._may_read(fault):
             return None

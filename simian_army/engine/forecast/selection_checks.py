@@ -26,9 +26,10 @@ CORRECT_LABELS = Fix(
 
 
 class PaceCheck(Value):
-    """Deny faults in a group if this run skips it. The monkey's `each_group` sets how often a group is targeted.
+    """Deny a fault if this run skips the target's group, such as its Deployment.
 
-    ``members`` are the eligible members of the group.
+    The monkey's `each_group` setting controls how often a group is selected. ``members`` are the group's eligible
+    targets.
     """
 
     name: ClassVar[str] = GUARD
@@ -38,9 +39,10 @@ class PaceCheck(Value):
     members: Sequence[Target]
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check whether the run at ``scene.now`` would select the target's group, given the group's fault frequency.
+        """Check whether the run at ``scene.now`` would select the target's group.
 
-        A manual run never skips a group at random.
+        Scheduled runs skip groups at random, so that each group gets faults at its configured average rate. Manual runs
+        do not.
         """
         pace = pace_of(self.entry, self.members)
         if not isinstance(pace, Pace):
@@ -64,9 +66,10 @@ class EmptyModeCheck(Value):
     eligible: int
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny the fault in scheduled runs, because the monkey's ``mode`` rounds down to zero targets.
+        """Report that the monkey would select no targets, because the percentage in its ``mode`` rounds down to zero.
 
-        Allow it in an immediate manual run, where the user can choose the target.
+        The fault is denied for future scheduled runs. It is allowed for a run that starts now, because the user can
+        choose a target with ``--target``.
         """
         by_hand = scene.now <= self.now
         suffix = "; you can still run the monkey with --target" if by_hand else ", as percentages are rounded down"
@@ -75,7 +78,7 @@ class EmptyModeCheck(Value):
 
 
 class DryRunCheck(Value):
-    """Deny faults in dry-run mode, so that ``simian why`` reports this mode as a reason why nothing is injected.
+    """Report dry-run mode as a denial, so that ``simian why`` can explain why nothing is injected.
 
     ``monkey`` is the name of the monkey that is in dry-run mode, or empty if the whole fleet is. ``also`` describes
     any other setting that must be changed before real faults can be injected.

@@ -90,7 +90,7 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            reason = "not checked: the plan has too many targets to query individually"
+            reason = "not checked: the plan has reached its limit on how many targets it looks up"
             return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)
@@ -124,8 +124,10 @@ class Simulation(Struct):
     """Simulates several days of scheduled runs in chronological order, without writing anything.
 
     It assumes that the targets do not change, and that no fault causes harm. Each run takes into account the faults
-    that earlier runs would inject. ``inexact`` names the monkeys whose forecasts are only approximate, because earlier
-    faults would replace some of their targets.
+    that earlier runs would inject.
+
+    In reality, some faults destroy their targets, and the ids of the replacements cannot be predicted. ``inexact``
+    names the monkeys whose forecasts are only approximate for this reason.
     """
 
     context: EngineContext

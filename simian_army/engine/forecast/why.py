@@ -43,8 +43,8 @@ GROUPS = 10
 class LaterAnswer(Value):
     """A prediction of whether the guards will allow a fault in a future run. ``at`` is the time of that run.
 
-    ``changed`` holds the verdicts of the guards that would decide differently than they do now, and ``denied`` holds
-    all denials.
+    - ``changed``: the predicted verdicts that differ from the current ones.
+    - ``denied``: the predicted verdicts that deny the fault, whether or not they have changed.
     """
 
     at: datetime
@@ -59,7 +59,7 @@ class MonkeyAnswer(Value):
     - ``entry``: the monkey's name. ``use``: its type. ``fault``: the fault kind.
     - ``target``: None if the monkey's selectors do not match the target.
     - ``findings``: the findings of a read-only monkey, which has no fault and no verdicts.
-    - ``later``: the monkey's next runs, assuming that nothing but the time changes.
+    - ``later``: the predicted results for the monkey's next runs, if nothing changes in the meantime.
     - ``approval``: True if the monkey's faults need approval.
     - ``warnings``: the fault kind's warnings about injecting this fault.
     """
@@ -109,7 +109,7 @@ class UpcomingFires(Value):
 
 
 class CurrentAnswer(NamedTuple):
-    """The guards' verdicts on whether one monkey may inject a fault right now. ``scene`` is the guards' input."""
+    """Whether the guards would let a monkey inject a fault right now. ``scene`` holds the data that they checked."""
 
     entry: ConfiguredMonkey
     scene: Scene
@@ -276,7 +276,7 @@ class Advice(Value):
 
 
 def advice(answer: MonkeyAnswer, commands: CommandBuilder) -> Advice:
-    """Return the next run time at which the fault would be allowed. If there is none, suggest how to allow it."""
+    """Return the time of the next run that could inject the fault. If no run could, suggest what to change."""
     if answer.target is None:
         return Advice(None, ())
     possible = next((later for later in answer.later if later.allowed), None)

@@ -55,7 +55,7 @@ class MomentaryFault(Value):
 
 
 def node_refusal(obj: Json) -> str:
-    """If the instance or group runs Kubernetes nodes, return an error message; otherwise an empty string."""
+    """Return an error message for a Kubernetes node or node group, and an empty string for any other resource."""
     tag = next((key for key in sorted(obj["Tags"]) if key.startswith(_NODE_TAG_PREFIXES)), "")
     if not tag:
         return ""
@@ -109,8 +109,8 @@ def under_mark(port: AwsPort, fault: Fault, mark: Mark, change: Callable[[], Non
 def or_undo(change: Callable[[], None], undo: Callable[[], object], what: str) -> None:
     """Call ``change``. If AWS rejects the change, call ``undo`` to clean up, and re-raise the error.
 
-    ``undo`` removes whatever was set up for the change: the tags that mark the fault, or a restart schedule. ``what``
-    names that item in error messages.
+    Before a change, the caller may have tagged the target with the fault's mark or scheduled a restart. ``undo``
+    removes the tags or the schedule, and ``what`` describes them in error messages.
 
     Raises:
         Refused, Gone, Forbidden: nothing was changed, and the mark or schedule has been removed.

@@ -93,7 +93,7 @@ class InstanceStop(Value):
     hides_target: ClassVar[bool] = True  # stopped instances are not candidates for other faults
     restores: ClassVar[tuple[str, ...]] = ("State.Name", "Tags")
     without_agent: ClassVar[str] = (
-        "AWS starts the instance 2 min after the fault is due to end, if `platforms.aws.scheduler_role` is set; "
+        "if `platforms.aws.scheduler_role` is set, AWS starts the instance again 2 min after the fault's deadline; "
         f"otherwise {STAYS}"
     )
     params: ClassVar[Params] = {
@@ -139,7 +139,7 @@ class InstanceStop(Value):
         return {"state": "running", **({"schedule": True} if self.port.can_schedule_start() else {})}
 
     def warnings(self, fault: Fault) -> Iterator[str]:
-        """Warn about the risks of stopping this instance that the user has acknowledged in the ``accept`` parameter."""
+        """Yield a warning for each risk that the user listed in ``accept``, if it applies to this instance."""
         obj = self.port.get(fault.target) if fault.params.get("accept") else None
         if obj is not None:
             yield from filter(None, (self._risk(fault, obj, str(risk)) for risk in fault.params["accept"]))

@@ -43,8 +43,8 @@ class ConfigFault(KeyFault):
         "key": KEY,
         "change": replace(
             CHANGE,
-            meaning=f"{CHANGE.meaning}. `dns` substitutes a nonexistent host for each host name in URLs, "
-            "HOST:PORT pairs, and values that consist only of host names",
+            meaning=f"{CHANGE.meaning}. `dns` replaces host names with one that does not exist. It looks for them in "
+            "URLs, in HOST:PORT pairs, and in values that contain nothing but host names",
             choices=(*CHANGE.choices, "dns"),
         ),
         "value": VALUE,

@@ -55,7 +55,7 @@ class ContainerKill(MomentaryFault):
         return exec_refusal(self.port)
 
     def effect_delay(self, fault: Fault) -> float:
-        """Return the pod's grace period in seconds. The container may take this long to exit before it restarts."""
+        """Return how many seconds the container may take to exit: the pod's termination grace period."""
         return float((fault.undo or {}).get("grace") or 0)
 
     def prepare(self, fault: Fault) -> Json | None:

@@ -54,7 +54,7 @@ class HogFault(KubernetesFault):
     )
     params = {"image": Param(str, "container image; must include sh, dd and sleep", default="busybox:1.37")}
     undo = {
-        "struck": "the target, stored so that the fault's signed annotation can be verified",
+        "struck": "identifies the target; needed to verify the signature in the fault's annotation",
         "bearers": "the pod that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = allow("get,list,create,delete", "pods")
@@ -167,7 +167,10 @@ class MemoryHog(HogFault):
 
 
 def _millicores(size: int) -> int:
-    """Return a CPU limit, in millicores, that lets the pod write ``size`` MiB before the fault's effect is checked."""
+    """Return the pod's CPU limit in millicores.
+
+    The pod needs enough CPU to fill ``size`` MiB of memory before the check for the fault's effect times out.
+    """
     return min(1000, max(100, size // 10))
 
 

@@ -29,8 +29,8 @@ _IGNORED_BY_AUTOSCALER = (
 )
 """Key prefixes of the taints that the cluster autoscaler ignores.
 
-When the autoscaler plans a scale-up, it uses an existing node as a template, and assumes that new nodes will have the
-same taints. The fault's default taint key uses one of these prefixes to avoid that.
+When the autoscaler plans a scale-up, it assumes that new nodes will have the same taints as an existing node. The
+fault's default taint key uses one of these prefixes, so that the autoscaler does not expect our taint on new nodes.
 """
 
 TAINT_KEY = f"{_IGNORED_BY_AUTOSCALER[0]}/simian-army"

@@ -26,8 +26,8 @@ _IMAGE_ERRORS = ("ErrImage", "ImagePull", "InvalidImage", "RegistryUnavailable")
 class PodFailure(KubernetesFault):
     """Break a pod's containers by giving them an image that does not exist. The pod keeps its name and node.
 
-    - Takes effect once every changed container is waiting for its image or has restarted, within the pod's grace period
-      plus 15 s (75 s at most).
+    - Takes effect once every changed container is waiting for its image or has restarted. The time limit for this is
+      the pod's grace period plus 15 s (75 s at most).
     - Denied unless the pod has `restartPolicy: Always`, because otherwise the containers would not restart.
     - The revert does not reset the containers' restart counts.
     """
@@ -157,7 +157,7 @@ def _restore_images(pod: Json, images: Json, new_images: Json) -> UndoPatch:
 
 
 def _was_stopped(status: Json, restarts_before: int) -> bool:
-    """Return whether the kubelet has stopped a container, as shown by an image error or a higher restart count."""
+    """Return whether the kubelet has stopped a container: it has either restarted or failed to pull its image."""
     reason = value_at(status, ("state", "waiting", "reason"))
     if isinstance(reason, str) and reason.startswith(_IMAGE_ERRORS):
         return True

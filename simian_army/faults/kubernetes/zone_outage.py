@@ -61,9 +61,9 @@ class ZoneOutage(KubernetesFault):
     undo = {
         **NodeDrain.undo,
         "zone": "the name of the zone",
-        "struck": "the target, stored so that the fault's signed annotation can be verified",
+        "struck": "identifies the target; needed to verify the signature in the fault's annotation",
         "bearers": "the UIDs of all nodes that the fault cordons and annotates",
-        "annotated": "for each autoscaler annotation, the nodes that had it before the fault (indexes into `bearers`)",
+        "annotated": "which nodes already had each autoscaler annotation before the fault, as indexes into `bearers`",
     }
     permissions = NodeDrain.permissions
     cluster_permissions = NodeDrain.cluster_permissions
@@ -158,7 +158,7 @@ class ZoneOutage(KubernetesFault):
     def _expect_small_zone(self, fault: Fault, zone: str, size: int, limit: int) -> None:
         total = len(self.port.find(Selector("node")))
         if size * 100 > limit * total:
-            problem = f"zone {zone} has {size} of {total} nodes, which exceeds max_percent ({limit}%)"
+            problem = f"zone {zone} is too large: it has {size} of {total} nodes, and max_percent allows only {limit}%"
             raise Refused(f"{fault.target}: {problem}")
 
     def _existing_nodes(self, uids: Sequence[str]) -> list[Target]:

@@ -140,8 +140,8 @@ def _proof(fault: Fault, result: str, proxy: Json | None) -> Evidence:
 
 def _gone(fault: Fault) -> Evidence:
     detail = (
-        "the proxy no longer exists, so there is nothing to revert; if the server was restarted, clients cannot "
-        "connect until the proxy is recreated"
+        "nothing to revert: the proxy no longer exists. It may have been lost in a toxiproxy restart; if so, clients "
+        "cannot connect until the proxy is recreated"
     )
     return Evidence(holds=True, detail=detail, facts={"proxy": fault.target.name, "there": False})
 

@@ -31,10 +31,10 @@ from simian_army.scheduler.fire_times import upcoming
 
 LIST_EVERY, LIST_AT_LEAST_EVERY = 2.0, 60.0
 IDLE_SHARE = 50
-"""The time taken to list the GameDay resources is multiplied by this factor to get the polling interval.
+"""Slows down polling for GameDay resources when the API server is slow.
 
-A slow API server is therefore polled less often. The interval always stays between ``LIST_EVERY`` and
-``LIST_AT_LEAST_EVERY`` seconds.
+The polling interval is the time it takes to list them, multiplied by this factor. It always stays between
+``LIST_EVERY`` and ``LIST_AT_LEAST_EVERY`` seconds.
 """
 
 ROUND = 0.5
@@ -60,7 +60,7 @@ class ObjectLimits(Value):
 
 
 class Controller(Struct):
-    """Reconciles GameDay resources in rounds. ``read_spec`` returns an object's spec or its validation error.
+    """The controller for GameDay resources. ``read_spec`` returns an object's spec, or an error if it is invalid.
 
     - ``_queue``: the objects from the last listing that have not been processed yet.
     - ``_counts``: the number of objects in each namespace.
@@ -305,7 +305,7 @@ class Controller(Struct):
         """
         order = status.order or before.order
         if _is_new_order(obj, before) and not status.order:
-            usual = "Done: no game day will run until you clear the `stop` command." if is_held_back(obj) else NOT_NOW
+            usual = "Done: suspended until you remove the `stop` annotation." if is_held_back(obj) else NOT_NOW
             order = self._unwritten_answer(obj) or OrderStatus(obj.order, usual)
         is_dry_run = status.dry_run if status.steps else self.context.dry_run
         status = replace(status, observed_generation=obj.generation, fleet=self.context.fleet, dry_run=is_dry_run)

@@ -62,7 +62,7 @@ class ObjectDayLeader(Protocol):
         ...
 
     def give_up(self, day: str) -> None:
-        """Clean up after the process that ran a game day has died: revert the faults, and end the game day."""
+        """End a game day whose process has died, and revert its faults."""
         ...
 
 

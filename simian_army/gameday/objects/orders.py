@@ -51,8 +51,8 @@ class StartOrder(Value):
     def commands(self, obj: GameDayObject, unfinished: int) -> dict[str, str]:
         """Return the kubectl command lines that a user can run to start the game day, keyed by command name.
 
-        ``start`` begins at the spec's first step. ``unfinished`` is the first step that an earlier game day did not
-        finish, or 0 if there is none. If it is set, the result also includes a command that begins at that step.
+        The ``start`` command begins at the spec's first step. If an earlier game day stopped partway, pass the number
+        of its first unfinished step as ``unfinished`` to get a second command that begins there. Otherwise, pass 0.
         """
         words = [START, *([f"{FROM}{unfinished}"] if unfinished else [])]
         return {word: _command(obj, f"{word}/{self.token}") for word in words}
@@ -84,9 +84,10 @@ def follow_order(obj: GameDayObject, day: str, log: GameDayLog, locks: DayLocks)
 
 
 def is_held_back(obj: GameDayObject) -> bool:
-    """Return True if the GameDay resource's command annotation is exactly ``stop``.
+    """Return True if the GameDay resource is annotated with a plain ``stop`` command.
 
-    Unlike other commands, this one needs no token. The game day cannot start until the annotation is removed.
+    Other commands carry a token so that they take effect only once. A plain ``stop`` has none, and prevents the game
+    day from starting until the annotation is removed.
     """
     return obj.order == STOP
 

@@ -34,7 +34,8 @@ class Known(Struct):
 
     - ``spec``: the parsed spec. ``problem``: the reason that the object is invalid, if any.
     - ``next_time``: the next scheduled time. ``missed``: the latest scheduled time skipped since the last start.
-    - ``settled``: the inputs from which the status was last computed. It is recomputed only when they change.
+    - ``settled``: the inputs last used to compute the resource's status. If they are unchanged, we skip the
+      computation.
     """
 
     generation: int
@@ -68,9 +69,11 @@ class Outlook(Value):
 def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Status, now: datetime) -> Outlook:
     """Work out a GameDay resource's new status, and whether its game day should start now.
 
-    ``last`` is the latest start attempt that the ledger has for the object's current generation, and ``past`` is the
-    status that resulted from that attempt. The status stored on the object never causes a game day to start. It can
-    prevent one from starting, though, so that a game day does not run a second time if the ledger is lost.
+    ``last`` comes from the ledger. It is the latest attempt to start this generation of the resource, and ``past`` is
+    the resulting status.
+
+    The resource's own ``status`` field can prevent a start, but never trigger one. This keeps a game day from running
+    again if the ledger is lost.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:
@@ -80,7 +83,7 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
         is_over = past.result and "schedule" not in obj.spec
         return Outlook(past if is_over else Status(phase="Invalid", message=known.problem, result=NOT_TESTED))
     if is_held_back(obj):
-        how = f"No game day can start while the `stop` command is set. Clear it with `{release_command(obj)}`."
+        how = f"The annotation simian-army/order=stop suspends this GameDay. Remove it with `{release_command(obj)}`."
         return Outlook(replace(past, phase="Suspended", message=f"{past.message} {how}".strip()))
     order = StartOrder.after(obj, last.occasion if last else before.day)
     if first := order.first_step(obj, spec.first, len(spec.steps)):

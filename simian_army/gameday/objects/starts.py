@@ -44,10 +44,10 @@ class Start(Value):
 
 
 def key_of(obj: GameDayObject, occasion: str) -> str:
-    """Return the ledger key for one start of a game day.
+    """Return a unique ledger key for the event that starts a game day.
 
-    ``occasion`` identifies the scheduled time or the command that triggered the start. It only has to be unique within
-    one ``metadata.generation`` of the GameDay resource.
+    ``occasion`` identifies the trigger: a scheduled time or a command. The same value can be reused once the GameDay
+    resource has a new ``metadata.generation``.
     """
     return f"{PREFIX}{obj.namespace}/{obj.uid}/{obj.generation}/{occasion}"
 

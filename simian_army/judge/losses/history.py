@@ -1,4 +1,4 @@
-"""The history of release comparisons, which is used to trace a release back to the baseline release.
+"""Stored comparisons between releases, used to work out how much a metric has changed since the baseline release.
 
 ``Entry`` and ``Change`` are persisted in files and in the ledger, so their fields must stay compatible.
 """
@@ -135,7 +135,7 @@ def chain_to(release: str, history: History) -> Chain:
     names = [*(entry.old for entry in entries), release]
     if good := next((name for name in reversed(history.good) if name in names), None):
         return Chain(good, entries[names.index(good) :], is_good=True)
-    unknown = f"no stored comparisons link that release to {names[0]}"
+    unknown = f"the history has no comparisons leading from that release to {names[0]}"
     if history.good:
         return Chain(names[0], entries, gap=f"{history.good[-1]} was marked as good, but {unknown}")
     if history.entries and history.entries[0].old not in names:

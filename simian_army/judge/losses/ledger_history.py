@@ -20,7 +20,10 @@ if TYPE_CHECKING:
     from simian_army.ledger.ledger import SqlLedger
 
 MOST_EVENTS = 5000
-"""The maximum number of events to read. The ledger keeps every comparison, including repeats of the same releases."""
+"""How many recent comparisons to read at most.
+
+A limit is needed because the ledger gains an event every time two releases are compared, even the same two.
+"""
 
 
 class LedgerHistory(Value):

@@ -23,7 +23,10 @@ ROLES = frozenset(
 Names such as ``web-canary`` and ``web-stable`` are reused in every rollout, so they cannot identify a release.
 """
 
-AGAIN = "this result replaces an earlier one for the same pair of releases; use --release NAME for a new release"
+AGAIN = (
+    "these two releases were compared before, so this result replaces an earlier one; "
+    "if this is a new release, name it with --release NAME"
+)
 
 _WORD = re.compile(r"[a-z]+|[0-9]+")
 _NUMBERED = re.compile(r"release-([0-9]{1,9})")
@@ -47,7 +50,10 @@ class Naming(Value):
 
 
 class Names(Value):
-    """The names of the two releases in the history. ``notes`` explains to the user how they were chosen or reused."""
+    """The names under which the new and old releases are saved in the comparison history.
+
+    ``notes`` holds messages for the user, for example to explain that a name was generated automatically.
+    """
 
     new: str
     old: str
@@ -57,10 +63,10 @@ class Names(Value):
 def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, is_repeated: bool) -> Names:
     """Return the names under which the new and old releases are stored in the history.
 
-    ``groups`` holds the values that select each release's metrics, such as ``("v2", "v1")``. Normally these become the
-    names. However, if either value is generic, such as ``canary``, or if ``naming.release`` is set, the old release
-    defaults to the one that was left running after the last comparison. A new release that has no name of its own gets
-    a generated one, such as ``release-3``.
+    The names normally come from ``groups``, the values used to query each release's metrics, such as ``("v2", "v1")``.
+    There are two exceptions: a value may be generic, such as ``canary``, or the user may set ``naming.release``. In
+    both cases, the old release is assumed to be the one still deployed after the last comparison, unless
+    ``naming.previous`` is set. If the new release has no name, one is generated, such as ``release-3``.
 
     Set ``is_repeated`` if the samples come from the same release as in the last comparison.
     """
@@ -82,8 +88,8 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     if has_stayed:
         return Names(new, last.new, notes)
     rolled_back = (
-        f"{last.new} did not pass, so it is assumed to have been rolled back; "
-        "if that release stayed deployed, specify it with --previous"
+        f"assuming that {last.new} was rolled back, because it did not pass; "
+        "if you did not roll it back, specify it with --previous"
     )
     return Names(new, last.old, (*notes, release_text(rolled_back)))
 
@@ -91,8 +97,8 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
 def find_good(name: str, groups: tuple[str, str], names: Names, history: History) -> str:
     """Return the stored name of the release that the user wants to mark as good.
 
-    ``name`` may be a full or shortened release name, or one of the two values in ``groups``. Those values, such as
-    ``("canary", "stable")``, select the metrics of the new and the old release.
+    ``name`` is usually a release name, in full or shortened. The user may also give the name by which the comparison
+    refers to the new or old release. ``groups`` holds those two names, such as ``("canary", "stable")``.
 
     Raises:
         UsageError: there is no such release.
@@ -117,9 +123,9 @@ def _in_full(name: str, known: Sequence[str]) -> str:
 
 
 def _roles(groups: tuple[str, str]) -> tuple[bool, bool]:
-    """Return, for each of the two names, whether it is a rollout role such as ``canary`` rather than a release name.
+    """Return two flags, one per name: True for a rollout role such as ``canary``, False for a specific release.
 
-    A plain name such as ``web`` also counts as a role if it is compared with ``web-primary``.
+    In a pair such as ``("web", "web-primary")``, both names are roles, because ``web`` is the canary.
     """
     new, old = ({*_WORD.findall(group.lower())} for group in groups)
     is_old_a_role = bool(ROLES & (old - new))
@@ -144,6 +150,6 @@ def _why_numbered(group: str, name: str, last: Entry | None, *, is_repeated: boo
         why = "used some of the same samples" if is_repeated else "did not pass"
         again = f", replacing the last comparison, which {why}"
     return (
-        f"{group} is not a unique release name, so this release is stored as {name}{again}; "
-        "to choose a name, use --release NAME"
+        f"the name {group} does not identify a specific release, so this one is stored as {name}{again}; "
+        "to name it yourself, use --release NAME"
     )

@@ -102,7 +102,12 @@ class Losses(Value):
 
 
 class Totals(Value):
-    """The result of `add_up`: a new history entry, the cumulative regressions, and the updated verdict."""
+    """The result of combining the latest release comparison with earlier ones.
+
+    - ``entry``: the record to add to the history.
+    - ``losses``: how much each metric has changed in total since the baseline release.
+    - ``judgement``: the verdict after taking those totals into account.
+    """
 
     entry: Entry
     losses: Losses
@@ -187,7 +192,10 @@ def _rank(metric: Metric, loss: Loss) -> tuple[bool, int, float]:
 
 
 def _caution(metrics: int) -> float:
-    """Return the factor that widens a confidence interval to correct for testing several metrics (Bonferroni)."""
+    """Return the factor by which to widen each metric's confidence interval.
+
+    Testing more metrics makes a false positive more likely, and wider intervals offset this (Bonferroni correction).
+    """
     normal = NormalDist()
     return normal.inv_cdf(SURE / max(metrics, 1)) / normal.inv_cdf(SURE)
 
@@ -195,8 +203,8 @@ def _caution(metrics: int) -> float:
 def _known(metric: Metric, chain: Chain) -> Sequence[Entry]:
     """Return the comparisons that count towards this metric's cumulative change, oldest first.
 
-    The search works backwards from the newest comparison. It stops at the first one that lacks the metric, or that used
-    a different kind of threshold (relative or absolute) for it.
+    We work backwards from the newest comparison, and stop where the metric is missing or its threshold switches between
+    relative and absolute.
     """
 
     def has_it(entry: Entry) -> bool:
@@ -206,7 +214,7 @@ def _known(metric: Metric, chain: Chain) -> Sequence[Entry]:
 
 
 def _sums(metric: Metric, entries: Sequence[Entry]) -> list[_Sum]:
-    """Return running totals of how much the metric has worsened, with one total per release comparison."""
+    """Add up how much worse the metric got from release to release. Return the running total after each entry."""
     sign = 1 if metric.worse == "higher" else -1
     total = below = above = 0.0
     sums = []
@@ -254,14 +262,14 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     if status == "inconclusive" and found.low > allowed:
         parts.append("this may be due to chance: comparing several metrics makes false positives more likely")
     if since != chain.baseline:
-        parts.append(f"changes up to {since} are not counted, because that release has no comparable result")
+        parts.append(f"changes up to {since} are not counted, because that release has no usable data for this metric")
     reason = release_text("; ".join(parts))
     loss = Loss(metric.name, status, reason, since, point.difference, point.low, point.high, past_since)
     return _Total(loss, is_fatal)
 
 
 def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_Total], rules: Rules) -> Judgement:
-    """Return the judgement ``own``, adjusted for metrics that have regressed gradually over several releases."""
+    """Adjust this release's judgement (``own``) for regressions that have built up over several releases."""
     results = [_counted(result, total) for result, total in zip(own.metrics, totals, strict=True)]
     added = [result for result, before in zip(results, own.metrics, strict=True) if result is not before]
     if not added or own.verdict == "fail":

@@ -11,7 +11,10 @@ from typing import NamedTuple
 from simian_army.core.text import quoted, typed
 
 MAX_SECONDS = 1e11
-"""Timestamps below this value (the year 5138) are read as seconds, and others as milli-, micro- or nanoseconds."""
+"""The cut-off for guessing the unit of a Unix timestamp.
+
+In seconds, this would be the year 5138, so a timestamp this large must be in milli-, micro- or nanoseconds.
+"""
 
 EMPTY = ("", "-", "null", "none", "n/a", "#n/a", "na", "nan")
 """Spellings of a missing value, in lower case."""
@@ -99,7 +102,7 @@ def parse_quantity(text: str, name: str, decimal_mark: str) -> tuple[float, Unit
     if not is_number(number):
         raise ValueError(f"{quoted(text)} is not a number: set {name} to a value such as 0.25, or leave it empty")
     if unit not in UNITS:
-        raise ValueError(f"{quoted(text)} has an unknown unit: export {name} as plain numbers, such as 0.25")
+        raise ValueError(f"{quoted(text)} has an unknown unit: export {name} without units, as in 0.25")
     return float(number), UNITS[unit]
 
 

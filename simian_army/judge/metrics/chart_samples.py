@@ -1,6 +1,7 @@
 """Record measurements from before, during and after a fault, so that reports can plot them.
 
-To keep the ledger small, each sample takes at most a few hundred bytes, regardless of the number of metrics.
+To keep the ledger small, only a few metrics are plotted. A run therefore stores at most a few hundred bytes per sample,
+however many metrics it has.
 """
 
 from __future__ import annotations
@@ -29,9 +30,9 @@ MOST_EVIDENCE = 1e12
 class History(Struct):
     """Collects the values of all metrics during a run, so that the report can plot them.
 
-    Each list has one row per sample, and each row has one value per metric. Samples are ``every`` seconds apart,
-    beginning at ``start``. ``evidence`` measures how strongly the data indicates a regression, and has values only
-    during the fault.
+    ``affected``, ``unaffected`` and ``evidence`` are tables with a row per sample and a column per metric. Samples are
+    ``every`` seconds apart, beginning at ``start``. ``evidence`` measures how strongly the data indicates a regression,
+    and has values only during the fault.
     """
 
     every: float
@@ -50,9 +51,9 @@ class History(Struct):
             rows.append(row)
 
     def added_to(self, judgement: Judgement) -> Judgement:
-        """Return the judgement with chart data added for its most important metrics.
+        """Return a copy of the judgement with the data that the report needs for its charts.
 
-        If there are more than ``LISTED`` metrics, the least important ones are omitted.
+        Metrics are ranked by importance. The copy includes only the top ``LISTED``, and the top ``DRAWN`` get a chart.
         """
         numbers = sorted(range(len(judgement.metrics)), key=lambda number: _importance(judgement.metrics[number]))
         drawn, listed = set(numbers[:DRAWN]), sorted(numbers[:LISTED])

@@ -73,8 +73,8 @@ class CloudWatchMetrics(Value):
     def _client(self, scope: str) -> RegionClient:
         """Return the client for the AWS region to read metrics from.
 
-        Use the target's region (``scope``) if the target is on AWS and the ``regions`` setting includes that region.
-        Otherwise, fall back to ``regions``, which must then match exactly one region.
+        The region must match the ``regions`` setting. If several match, use the target's own region (``scope``), or
+        raise ``PlatformError`` if it is not among them.
         """
         wanted = Scopes((self.regions,))
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]

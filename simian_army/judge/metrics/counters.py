@@ -24,7 +24,7 @@ ENOUGH = 10
 """A steadily rising series of integers is treated as a counter once it has increased this many times."""
 
 FEWEST = 3
-"""The number of times a series must increase before we query the server to find out if the metric is a counter."""
+"""A metric is not suspected of being a counter until its value has changed this many times in both series."""
 
 
 def raw_counter(query: str) -> str:
@@ -56,8 +56,11 @@ def refuse_counter(
     if not all(_rises(values) >= FEWEST for values in groups):
         return
     if all(_rises(values) >= ENOUGH and _is_whole(values) for values in groups):
-        fix = "compare its rate() instead. If it is a gauge, divide it by 1e6, since only integers trigger this check"
-        raise UsageError(f"{name} looks like a counter, which grows with uptime: {fix}")
+        fix = (
+            "compare its rate() instead. If it is actually a gauge, divide it by 1e6: fractional values are not "
+            "mistaken for counters"
+        )
+        raise UsageError(f"{name} looks like a counter, so its value depends on uptime: {fix}")
     if counter := find_counter():
         fix = f"compare rate({counter}{{...}}[1m]) instead"
         raise UsageError(f"{name} reads the counter {counter}, which resets to 0 when a process restarts: {fix}")

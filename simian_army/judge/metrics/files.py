@@ -48,7 +48,7 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     groups = _match_names(*tables)
     if not groups[0].keys() & groups[1].keys():
         listed = " and ".join(_listed(list(group)) for group in groups)
-        fix = "use the same metric names in both files, and do not include the release in those names"
+        fix = "give each metric the same name in both files, leaving out the release name"
         raise UsageError(f"{affected} and {unaffected} have no metric in common: {listed}; {fix}")
     names = list(dict.fromkeys(name for group in groups for name in group))
     units = {name: _common_unit(name, [*groups[0].get(name, ()), *groups[1].get(name, ())]) for name in names}
@@ -70,7 +70,7 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     if is_request_log:
         notes.append(f"rows are unevenly spaced and under 1 s apart, so they are averaged over {length:g} s intervals")
     if with_units := [f"{name} in {unit.name}" for name, unit in units.items() if unit != PLAIN]:
-        notes.append(f"units used for the results and for --allow: {_listed(with_units)}")
+        notes.append(f"the results and --allow values use these units: {_listed(with_units)}")
     return FileSeries(new, old, Buckets(starts[0], length, count), [*notes, SHIFTED] if shifted else notes)
 
 

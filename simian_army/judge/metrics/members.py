@@ -43,7 +43,7 @@ def parse_members(text: str) -> Query:
     if MEMBERS not in text:
         raise ValueError(f"the query must use $members to select the group to measure: {example}")
     if "$name" in text.replace("$namespace", ""):
-        raise ValueError(f"$name refers to only one pod or instance, so use $members instead: {example}")
+        raise ValueError(f"the query must measure a whole group, so use $members instead of $name: {example}")
     query = parse(text, ("members", "namespace"))
     if any(part.name == "members" and not part.pattern for part in query.parts if isinstance(part, Placeholder)):
         raise ValueError('$members must be used with the =~ operator, as in {pod=~"$members"}')

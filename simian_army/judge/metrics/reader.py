@@ -14,13 +14,13 @@ from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series
 
 RETRIES = 2
-"""A failed query is retried until this many samples are pending. They are then recorded as missing."""
+"""Stop retrying a failed query once the reader is this many samples behind, and record those samples as missing."""
 
 Sample: TypeAlias = tuple[float, Series, Series]
-"""One sample of all metrics, as ``(Unix start time, affected, unaffected)``.
+"""The metric values for one time interval, as ``(Unix start time, affected, unaffected)``.
 
-``affected`` and ``unaffected`` each hold one value per metric. They describe the pods or instances with and without the
-fault, respectively.
+``affected`` has one value per metric for the pods or instances with the fault. ``unaffected`` has the same for the
+control group.
 """
 
 

@@ -33,15 +33,16 @@ Each is a value that selects the release's metrics, such as a label value or a f
 
 
 class Measured(Value):
-    """The measurements of two releases: one series per metric and release, aligned to the same time buckets.
+    """The metrics collected for comparing two releases.
 
-    In a series, None means no data, and NaN means an unreadable value.
+    Each release has one time series per metric. A sample is None if there was no data, or NaN if it was unreadable.
 
-    - ``notes``: caveats for the reader, such as why data is missing.
-    - ``queries``: maps each metric to its query's name. A query may return several series, each of which is a metric.
-    - ``find_counter``: returns the name of a counter that a query uses without ``rate()``; empty if none is found.
+    - ``notes``: caveats for the user, such as why data is missing.
+    - ``queries``: the name of the query that produced each metric. One query can produce several metrics.
+    - ``find_counter``: checks whether a query uses a counter without ``rate()``. Returns the counter's name if so, and
+      an empty string if not.
     - ``in_promql``: True if the queries are PromQL and can be edited.
-    - ``buckets``: the sample times.
+    - ``buckets``: the sample times, which are the same for every series.
     """
 
     affected: Mapping[str, Series]

@@ -111,7 +111,7 @@ def _csv_rows(file: Path, text: str, skipped: int, separator: str) -> Iterator[R
     names = [name for name in header if name]
     if len(names) != len(set(names)) or any(map(is_number, names)):
         raise UsageError(
-            f"{file}:{skipped + 1} is not a valid header (names must be unique and non-numeric): {EXAMPLE}"
+            f"{file}:{skipped + 1}: invalid header (column names must be unique and must not be numbers): {EXAMPLE}"
         )
     for cells in lines:
         place = f"{file}:{skipped + lines.line_num}"
@@ -140,7 +140,7 @@ def _json_rows(file: Path, text: str) -> Iterator[Row]:
         return
     if not isinstance(document, list) or not all(isinstance(row, dict) for row in document):
         raise UsageError(
-            f'{file} is not a list of samples such as [{{"time": "2026-05-04T10:00:00Z", "latency": 0.1}}]'
+            f'{file} must contain a list of samples, such as [{{"time": "2026-05-04T10:00:00Z", "latency": 0.1}}]'
         )
     for number, row in enumerate(document, 1):
         yield Row(f"{file}, sample {number}", {name.strip(): str(value).strip() for name, value in row.items()})

@@ -42,7 +42,7 @@ class Buckets(Value):
 
     @classmethod
     def until(cls, end: float, length: float, count: int) -> Buckets:
-        """Return the latest ``count`` buckets that are complete at ``end``, aligned to multiples of ``length``."""
+        """Return the last ``count`` full time buckets before ``end``. Each starts at a multiple of ``length``."""
         return cls((math.floor(end / length + ROUNDING) - count) * length, length, count)
 
     @property
@@ -147,6 +147,6 @@ def _is_grouped(query: str, series: Sequence[str]) -> bool:
 def _too_many(series: ByLabels) -> str:
     fix = "aggregate the series with max(), or with max by (path) to get one series per path"
     return (
-        f"the query returns {len(series)} series (such as {next(iter(series))}) "
-        f"that cannot be matched between the groups being compared: {fix}"
+        f"the query returns {len(series)} series (such as {next(iter(series))}), and their labels do not match "
+        f"between the two groups: {fix}"
     )

@@ -149,9 +149,9 @@ def _samples(name: str, column: Sequence[tuple[str, float, str]], marks: set[str
 def _decimal_mark(cell: str, proven: set[str], separator: str) -> str:
     """Return the decimal separator to assume for an ambiguous cell such as ``1,234``, or an empty string if unknown.
 
-    ``proven`` holds the decimal separators found in unambiguous cells. If there is exactly one, use it. Otherwise,
-    assume a comma for semicolon-delimited files and a point for other files, provided that the cell contains that
-    character.
+    ``proven`` holds the decimal separators found in unambiguous cells. If they all agree, that is the result. Otherwise
+    we guess: a comma in semicolon-delimited files, and a point in others. We discard the guess if it does not appear in
+    the cell.
     """
     if len(proven) == 1:
         return next(iter(proven))

@@ -61,8 +61,8 @@ NEXT_STEPS = {
     ),
     Phase.CHANGED: "`simian conform{config}` lists all findings, with the commands that fix them.",
     Phase.HALTED: (
-        "new faults are blocked, and active faults are being reverted (see `simian status{config}`). `simian "
-        "resume --reason TEXT{config}` lifts the halt, and lists any halts that other teams must lift."
+        "new faults are blocked, and active faults are being reverted (see `simian status{config}`). To lift the "
+        "halt, run `simian resume --reason TEXT{config}`. It also lists any halts that only other teams can lift."
     ),
     Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect; see `simian status{config}`.",
     Phase.COMPARED: "`simian audit --phase compared{config}` lists the earlier comparisons.",
@@ -203,8 +203,8 @@ def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
     ]
     if left := len(workloads) - len(lines):
         lines.append(
-            f"to exclude {f'a workload not listed above ({left} more)' if lines else 'a workload'} from faults "
-            f"on the day of the run, set the annotation {SPARE_ON}."
+            f"to exclude {f'any other workload ({left} not shown)' if lines else 'a workload'} from faults "
+            f"on the day of the run, set its {SPARE_ON} annotation to that date."
         )
     return "\n".join(lines)
 

@@ -1,6 +1,6 @@
 """Log in to AWS accounts.
 
-Credentials are used only after a check confirms that the configuration allows their account.
+Before using any credentials, check that they belong to an account that the configuration allows.
 """
 
 from __future__ import annotations

@@ -77,8 +77,8 @@ class Cluster(Value):
 def clusters(region_client: RegionClient, patterns: Sequence[str] = ()) -> list[Cluster]:
     """Return the region's ECS clusters.
 
-    ``patterns`` have the form ``CLUSTER/SERVICE``, such as ``prod/*``. If no pattern has a wildcard in its ``CLUSTER``
-    part, only the named clusters are returned.
+    ``patterns`` have the form ``CLUSTER/SERVICE``. If they all name an exact cluster, as ``prod/*`` does, only those
+    clusters are returned. Exclusions (patterns that start with ``!``) are ignored.
     """
     names = [last_part(arn) for arn in region_client.each("ecs", "ListClusters", "clusterArns")]
     named = {pattern.partition("/")[0] for pattern in patterns if not pattern.startswith("!")}
@@ -93,10 +93,9 @@ def clusters_of(region_client: RegionClient, arn: str) -> list[Cluster]:
 
 
 def cluster_levels(found: Sequence[Cluster]) -> dict[str, Level]:
-    """Read the tags of these ECS clusters, and return a ``Level`` for each cluster, keyed by name.
+    """Read the tags of these ECS clusters. A cluster's tags can enable or disable faults for its tasks and services.
 
-    A cluster's tags can enable or disable faults for its tasks and services. ``Level.labels`` holds the tags, or None
-    if they cannot be read.
+    Return ``{cluster name: Level}``, where ``Level.labels`` holds the tags, or None if they cannot be read.
     """
     tags: dict[str, Mapping[str, str]] = {}
     try:

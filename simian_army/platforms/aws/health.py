@@ -19,9 +19,9 @@ from simian_army.platforms.aws.resources import RESOURCES
 def health_of(finder: Finder, text: str, *, floors: bool = False) -> Health:
     """Return the health of the group that ``text`` identifies, such as ``account/region/AutoScalingGroup/NAME``.
 
-    An Auto Scaling group is healthy if its desired capacity is in service. Instances that are grouped by a tag are
-    healthy if all of them are running. If ``floors`` is True, also report how many instances an Auto Scaling group can
-    lose without falling below its MinSize.
+    An Auto Scaling group is healthy if it has the desired number of instances in service. A tag-based group is healthy
+    if all its instances are running. Set ``floors`` to also find out how many instances an Auto Scaling group can lose
+    without falling below its MinSize.
 
     Raises:
         PlatformError: the group cannot be read.

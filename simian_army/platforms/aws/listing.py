@@ -78,10 +78,10 @@ class AwsLists(Struct):
         return self._readable(region_client, facts.group, found)
 
     def levels(self, region_client: RegionClient, names: Iterable[str]) -> dict[str, tuple[Level, ...]]:
-        """Read the tags of these Auto Scaling groups, which can enable or disable faults for the groups' instances.
+        """Read the tags of Auto Scaling groups. A group's tags can enable or disable faults for its instances.
 
-        The result maps each group's name to the ``Target.levels`` of its instances: a tuple with a single ``Level``.
-        ``Level.labels`` holds the group's tags, or None if they cannot be read.
+        Return one ``Level`` per group name, wrapped in a tuple for use as ``Target.levels``. Its ``labels`` are the
+        group's tags, or None if they cannot be read.
         """
         wanted = sorted(set(names) - {""})
         tags: dict[str, dict[str, str]] = {}

@@ -28,9 +28,9 @@ _TYPE = "auto-scaling-group"
 
 
 class WrittenMarks(Value):
-    """Tracks, by signature, the marks (fault tags) that this process has written and not yet removed. Thread-safe.
+    """Tracks the fault tags (marks) that this process has added to AWS resources and not yet removed. Thread-safe.
 
-    Tags are eventually consistent, so a mark that is not visible yet may appear later, and must still be removed.
+    AWS tags are eventually consistent, so a revert may not see tags that were just written. It must still delete them.
     """
 
     _macs: set[str] = field(default_factory=set)
@@ -102,8 +102,8 @@ class Tagger(Value):
             ) from error
         if conflict is not None:
             raise Refused(
-                f"{self.target}: could not verify the tags that mark this fault (found {conflict}), "
-                "so no fault was injected"
+                f"{self.target}: the fault was not injected, because its tags could not be verified "
+                f"after they were written (found {conflict})"
             )
 
     def take(self, mark: Mark, present: Mapping[str, str] | None = None) -> None:

@@ -244,7 +244,8 @@ class Aws(Value):
     def has_mark(self, obj: Json, mark: Mark) -> bool:
         """Return whether a resource has any of the tags that store ``mark``, the record of an active fault.
 
-        Tags that this process has written also count, even if AWS does not show them yet.
+        AWS can be slow to show new tags. So also return True if this process wrote the mark and the resource does not
+        show any marks yet.
         """
         return bool(aws_marks.tags_to_remove(obj["Tags"], mark)) or (
             mark in self.written_marks and not self.describe_marks(obj)
@@ -290,10 +291,10 @@ class Aws(Value):
         return StartSchedule(region_client, arn, target.id, self.settings.scheduler_role)
 
     def _shifted(self, failed: list[PlatformError]) -> list[tuple[Target, Mark | None]]:
-        """Return ``(target, mark)`` for each active zonal shift that is marked as one of this fleet's faults.
+        """Find this fleet's active zonal shifts, and return ``(target, mark)`` for each.
 
-        The mark is the fault's record in the shift's comment. Errors are appended to ``failed`` instead of being
-        raised. The search is skipped if no configured fault uses zonal shifts.
+        These shifts are recognised by their comment field, which holds a record of the fault (its mark). Errors are
+        appended to ``failed`` instead of being raised. The search is skipped if no configured fault uses zonal shifts.
         """
 
         def search(region_client: RegionClient) -> list[tuple[Target, Mark | None]]:

@@ -46,10 +46,10 @@ class Budget(Value):
 
 
 class Budgets(Value):
-    """PodDisruptionBudgets, indexed by namespace and then by one of the labels that their selector requires.
+    """An index of PodDisruptionBudgets, for quickly finding the ones that cover a workload.
 
-    Without the index, matching thousands of budgets against each workload would take seconds. If a namespace is
-    missing from ``known``, its budgets could not be read.
+    Checking thousands of budgets against each workload would take seconds. So ``known`` groups them by namespace, and
+    then by one label from each budget's selector. A namespace is missing if its budgets could not be read.
     """
 
     known: Mapping[str, Mapping[Label | None, Sequence[Budget]]]

@@ -32,7 +32,9 @@ TEMPLATES = {"cronjob": "spec.jobTemplate.spec.template"}
 
 
 def facts_of(kind: str, obj: Json) -> dict[str, Any]:
-    """Return a full object's ``Target.facts``: its ``resourceVersion``, plus the following keys for each kind.
+    """Build ``Target.facts`` from a complete Kubernetes object (not just its metadata).
+
+    The result always includes ``resourceVersion``. The other keys depend on the kind:
 
     - pod: ``phase``, ``node``, ``ready``, ``terminating``, ``mirror``.
     - node: ``unschedulable``, ``ready``.

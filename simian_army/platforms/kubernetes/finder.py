@@ -114,9 +114,9 @@ class Finder(Value):
     def find(self, selector: Selector) -> list[Target]:
         """Return all objects that match the selector, as targets.
 
-        Normally, pods are returned only if they are running and not being deleted. The exception is a selector for the
-        pods on named nodes, or for the pods that use a ConfigMap or Secret. Such a selector describes a fault's blast
-        radius, so it matches pods in any phase. If it names nodes, it also matches pods in every namespace.
+        Normally, pods are returned only if they are running and not being deleted. However, a fault's blast radius must
+        include every pod, so a search by node name, ConfigMap or Secret returns pods in any phase. A search by node
+        name also covers all namespaces.
 
         A selector that filters by location (``placement``) finds only nodes and running pods. For pods that one of our
         faults created, ``Target.facts["made"]`` is True.
@@ -164,11 +164,11 @@ class Finder(Value):
         ]
 
     def _selectors_to_list(self, kind: Kind, selector: Selector, places: int) -> tuple[list[Selector], frozenset[str]]:
-        """Plan the list requests for a selector, and return ``(selectors, node_names)``.
+        """Split a selector into the list requests to send to the API server. Return ``(selectors, node_names)``.
 
-        A search for pods on certain nodes normally becomes one selector per node. If ``selector.placement`` matches too
-        many nodes for that, the selector is returned unchanged, and the caller must filter the pods by ``node_names``.
-        In all other cases, ``node_names`` is empty.
+        To find the pods on particular nodes, we normally send one request per node. If ``selector.placement`` matches
+        too many nodes, the selector is not split, and the caller must filter the pods by ``node_names`` instead. In all
+        other cases, ``node_names`` is empty.
         """
         if kind.name == "Pod" and any(name == ON_NODE for name, _ in selector.fields):
             return _split_by_named_node(selector), frozenset()

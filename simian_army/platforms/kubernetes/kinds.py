@@ -172,9 +172,9 @@ Simian Army writes its own reports using the first of these kinds that is instal
 
 
 MAKERS = frozenset({"deployment", "replicaset", "statefulset", "daemonset", "job", "cronjob"})
-"""The workload kinds, which create pods.
+"""The kinds of workload that create pods.
 
-Reading only their metadata is not enough, because an opt-in or opt-out label may be in the pod template.
+These objects are fetched in full, not just as metadata, because an opt-in or opt-out label may be in the pod template.
 """
 
 PDB, HPA = "pdb", "hpa"
@@ -187,9 +187,9 @@ WEBHOOKS = {
     API_SERVICE: "API service",
     CRD: "conversion of",
 }
-"""The description used in messages for each kind of object that configures the API server to call a Service.
+"""The kinds of object that make the API server call a Service, each with its description for messages.
 
-The description is followed by the object's name, as in "validating webhook NAME".
+A message appends the object's name, as in "validating webhook NAME".
 """
 
 

@@ -41,13 +41,13 @@ class Manifest(Protocol):
 
 
 def find_in_manifests(manifests: Sequence[Manifest], selectors: Sequence[Selector]) -> list[Target]:
-    """Return a target for each manifest that matches a selector.
+    """Find targets in manifest files instead of a live cluster.
 
-    A target's id is its index in ``manifests``, and ``Target.facts`` includes its file and line.
+    Each target's id is its index in ``manifests``. Its file name and line number are stored in ``Target.facts``.
 
-    The manifests may describe several clusters (see ``split_into_clusters``). An object that belongs to more than one
-    is returned once per cluster. If a cluster's manifests contain no Services at all, each target's Services are
-    reported as unknown, because they may be defined in other files.
+    The files may cover several clusters, such as staging and production (see ``split_into_clusters``). Each cluster is
+    searched separately, so a shared object is returned once per cluster. If a cluster appears to have no Services, they
+    may be defined in other files, so they are treated as unknown rather than missing.
     """
     stored = [_with_metadata(number, manifest.content) for number, manifest in enumerate(manifests)]
     places = [(manifest.file, _identity(obj)) for manifest, obj in zip(manifests, stored, strict=True)]

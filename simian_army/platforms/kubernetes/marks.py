@@ -58,10 +58,10 @@ def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda 
 
 
 def is_created_by_us(key: bytes, fleet: str, meta: Meta) -> bool:
-    """Return whether one of this fleet's faults created the pod.
+    """Return whether the pod was created by one of this fleet's faults.
 
-    Such a pod has an annotation that holds the fault's signed record (its mark). The record either names the pod
-    itself, or was inherited from the pod's controller.
+    Such pods are recognised by a signed annotation. The fault either sets the annotation on the pod directly, or
+    creates a controller that passes it on to the pod.
     """
     if meta.annotations is None:
         return False

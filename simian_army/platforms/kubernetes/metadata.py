@@ -114,9 +114,10 @@ class SharedLabels:
 
 
 _REFUSALS = (("opt_out", annotation_key(OPT_OUT)), ("spare_on", annotation_key(SPARE_ON)))
-"""The annotations that exclude an object from faults, as ``(attribute of ReadAnnotations, label key)`` pairs.
+"""The annotations that protect an object from faults.
 
-The parser always copies each annotation into the parsed labels under that key, so that it can be checked like a label.
+The parser stores them with the object's labels, so that the same code can check both. In each pair, the first item is
+the ``ReadAnnotations`` attribute to read, and the second is the label key to write.
 """
 
 
@@ -142,9 +143,9 @@ class MetadataParser:
         self.one: msgspec.json.Decoder[Entry] = msgspec.json.Decoder(entry)
 
     def with_annotations(self, entry: Entry) -> Entry:
-        """Copy the opt-out annotations and any configured annotations into the entry's labels, and return the entry.
+        """Copy some of an object's annotations into its labels, so that callers only need to check the labels.
 
-        This lets callers check those annotations in the same way as labels.
+        This applies to the opt-out annotations and to those passed to the constructor. ``entry`` is modified in place.
         """
         if entry.metadata.labels:
             entry.metadata.labels = limited_texts(entry.metadata.labels)

@@ -84,12 +84,12 @@ class Owners(Struct):
     def prefer_one_list(self, namespaces: int, *, whole: bool = False) -> bool:
         """Return whether to use one cluster-wide list instead of a separate list for each namespace.
 
-        ``namespaces`` is the number of namespaces to cover. A cluster-wide list is chosen if there are many, or if we
-        do not know which namespaces the cluster has. If ``self.wide`` is set, it is also chosen when at least half of
-        the known namespaces are needed.
+        ``namespaces`` is the number of namespaces needed. Use one list in any of these cases:
 
-        That last rule does not apply to lists of full objects (``whole``). Separate lists suit those better, because
-        one response can be parsed while the others are still arriving.
+        - Many namespaces are needed.
+        - We do not know which namespaces the cluster has.
+        - ``self.wide`` is set, and at least half of the namespaces are needed. This case excludes lists of full objects
+          (``whole``): with separate lists, we can parse one response while the others are still arriving.
         """
         most = self.wide and not whole and namespaces * 2 >= len(self._namespaces)
         return most or namespaces > self.bulk.lists.separate or not self._namespaces
@@ -182,10 +182,11 @@ def with_template(family: Family, name: str, labels: Mapping[str, str]) -> Famil
 
 
 def _own_labels(owner: Owner) -> Mapping[str, str] | None:
-    """Return an owner's labels, without the entries that a ReplicaSet inherited from its Deployment's annotations.
+    """Return an owner's labels, leaving out any entries that may be stale.
 
-    The metadata parser stores some annotations among the labels. A ReplicaSet's inherited annotations may be stale,
-    because they remain even after they are removed from the Deployment.
+    Our parser stores some annotations in ``owner.labels`` too. A ReplicaSet inherits its Deployment's annotations, and
+    retains them even after they are removed from the Deployment. Annotations on such a ReplicaSet are therefore
+    ignored.
     """
     is_copy = owner.ref.kind == "ReplicaSet" and owner.above is not None and owner.above.kind == "Deployment"
     if not is_copy or not owner.labels or not any(key.startswith(annotation_key("")) for key in owner.labels):

@@ -4,13 +4,16 @@ Three programs need them: the agent; the watchdog, which reverts faults if the a
 uninstalls both.
 
 ``simian check`` verifies that the cluster grants these permissions, and ``simian rbac`` prints them. Helm templates
-cannot run this code, so the chart has a copy in ``files/rights.json``. Tests compare that file with this code, and use
-a real API server's audit log to check that no permission is missing or unused. The exception is ``create`` on
-``pods/exec``: the server checks this permission before running a command, but it never appears in the audit log.
+cannot run this code, so the chart lists the same permissions in ``files/rights.json``. Tests check that the two match.
+
+Tests also use a real API server's audit log to find missing or unused permissions. They cannot check ``create`` on
+``pods/exec`` this way: the server requires that permission but never logs it.
 
 The agent can always list nodes and pods, so that it can find and revert faults that were injected under an earlier
-configuration. No permission is needed to read the fleet's signing key: the chart passes it in an environment variable,
-since a mounted Secret file would be group-readable.
+configuration.
+
+Reading the fleet's signing key needs no permission, because the chart passes the key in an environment variable. (A
+mounted Secret file would be group-readable.)
 """
 
 from __future__ import annotations
@@ -144,10 +147,10 @@ READ_FOR: Mapping[str, frozenset[str]] = {
     "scaled": frozenset({AUTOSCALERS}),
     "served": frozenset({SERVICES}),
 }
-"""Maps ``when`` conditions in the RBAC table (``TABLE``) to ``Target.facts`` keys.
+"""Some RBAC permissions are needed only to read extra data about a target, such as its PodDisruptionBudgets.
 
-A condition is met if a selector requests any of its keys. For example, rows with ``when="budgets"`` apply only if a
-selector requests data about PodDisruptionBudgets.
+Each key here is a ``when`` condition in ``TABLE``, and each value is a set of keys in ``Target.facts``. The permission
+is required if a selector requests any of those facts.
 """
 
 

@@ -302,9 +302,8 @@ class Kubernetes(Value):
     def _expect_unchanged(self, pod: Target) -> None:
         """Verify that a pod has not changed since the guards checked it.
 
-        An eviction precondition is not used for this, because the API server deducts the eviction from the
-        PodDisruptionBudget before it checks preconditions. A failed precondition would then block all other evictions
-        for two minutes.
+        A precondition on the eviction request could do this, but has a side effect. The API server counts the eviction
+        against the PodDisruptionBudget even if the precondition fails. That can block other evictions for two minutes.
 
         Raises:
             Gone, Conflict: the pod was deleted or has changed.

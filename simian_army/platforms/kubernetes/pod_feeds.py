@@ -75,8 +75,8 @@ class PodFeeds(Struct):
     def callers(self, targets: Sequence[Target]) -> Callers:
         """Find the workloads that call these targets, which may be Services or pods.
 
-        A workload counts as a caller if it refers to a target Service by name, or to a Service that selects a target
-        pod.
+        A workload is assumed to call a Service if it refers to the Service by name. It then also counts as a caller of
+        the pods behind that Service.
         """
         return self.search.find(targets)
 
@@ -121,8 +121,8 @@ class PodFeeds(Struct):
 class Feed(Struct):
     """Watches a set of pods in a background thread, caches their state, and reports changes to listeners.
 
-    ``listeners`` are registered per workload. If ``since`` is set, the first watch starts from that resourceVersion, so
-    that it also catches pods that terminated before the initial list request.
+    ``listeners`` are registered per workload. A pod may terminate before we first list the pods. To catch such pods
+    too, set ``since`` to an earlier resourceVersion for the first watch to start from.
     """
 
     finder: Finder

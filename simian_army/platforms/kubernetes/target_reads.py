@@ -34,9 +34,10 @@ _LIST = msgspec.json.Decoder(_List)
 
 
 class CheckedPods(Struct):
-    """Stores the resourceVersion of the last pod list that was fetched for a target's safety checks.
+    """Stores the resourceVersion from which to start watching pods for a fault's effects.
 
-    The fault is injected after those checks, so a watch that starts from this version sees all of the fault's effects.
+    The version comes from the pod list that the safety checks fetched. Those checks run before the fault is injected,
+    so the watch misses nothing.
     """
 
     _latest: tuple[float, int] | None = None

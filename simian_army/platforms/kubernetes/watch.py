@@ -35,10 +35,10 @@ a shorter timeout, that event would not arrive.
 """
 
 LEAST_LEAD = timedelta(seconds=WATCH_SECONDS + 0.5)
-"""The time needed to refresh the cached object lists with watch requests.
+"""How long it takes to refresh the cache of Kubernetes objects.
 
-The agent searches for a scheduled run's targets in advance. If there is not enough time left before the run, the search
-skips the cache and uses ordinary list requests.
+The agent looks up targets ahead of each scheduled run. If the run would start before a refresh could finish, the agent
+bypasses the cache and lists the objects directly.
 """
 
 MANY = 16
@@ -231,7 +231,7 @@ class CopiedLists(ObjectLists):
 
     @classmethod
     def of(cls, copies: Copies) -> CopiedLists:
-        """Create an object lister for one search for targets, backed by the cache ``copies``."""
+        """Create an instance that reads from the cache ``copies``. Use a new instance for each target search."""
         lists = copies.lists
         return cls(lists.client, lists.page_size, lists.forms, copies=copies)
 

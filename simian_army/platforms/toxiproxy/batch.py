@@ -83,7 +83,10 @@ class ToxicRemoval(Struct):
         place = f"{self.server.endpoint}: {toxic[0]}"
         if any(name in self._unsent for name in left):
             return Removal(
-                trouble=f"{place}: the toxic will be removed later, because earlier removals took over {SEND_FOR:g} s",
+                trouble=(
+                    f"{place}: the toxic will be removed later; removing other toxics has already taken more than "
+                    f"{SEND_FOR:g} s"
+                ),
                 under_way=True,
             )
         still_there = f"{place}: the toxic {left[0][1]} is still present after a delete request"
@@ -117,7 +120,7 @@ def _names(proxies: Proxies, toxic: Toxic) -> list[str]:
 
 
 def _absent(server: ProxyServer, proxies: Proxies, toxic: Toxic) -> Removal:
-    """Return the result of removing a toxic that does not appear in ``proxies``.
+    """Build the ``Removal`` result for a toxic that was not found on its proxy.
 
     The result holds the proxy's current state, or an error message if the proxy could not be read.
     """

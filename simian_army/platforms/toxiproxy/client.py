@@ -103,7 +103,7 @@ class ToxiproxyClient(Struct):
             self._exchange("GET", VERSION)
         except PlatformError:
             return error
-        reason = "a client has stopped reading data, which blocks its proxy even for new connections"
+        reason = "a client has stopped reading data, so the proxy it uses is stuck and new connections hang too"
         fix = "if this persists, restart toxiproxy and recreate its proxies"
         kind = Blocked if type(error) is PlatformError else type(error)
         return kind(f"{error}; {reason} (toxiproxy issue #558); {fix}")

@@ -1,4 +1,4 @@
-"""Record a fault's fleet, run and deadline in the names of its toxics, signed with the fleet's key.
+"""Encode a fault's fleet, run and deadline in the names of its toxics, and sign the names with the fleet key.
 
 A fault's toxics share one name, followed by ``.1``, ``.2`` and so on. This suffix is omitted if the fault consists of a
 single latency toxic. The suffix is not signed, because it plays no part in identifying the fault.
@@ -49,7 +49,8 @@ def toxic_name(key: bytes, endpoint: str, proxy: str, mark: Mark) -> str:
     name = f"{unsigned}-{_mac(key, endpoint, proxy, unsigned)}"
     if parse(name) is None:
         raise UsageError(
-            f"{unsigned!r} is not a valid toxic name: it needs a valid fleet name and a 10-character base32 run ID"
+            f"{unsigned!r} is not a valid toxic name: "
+            "check that the fleet name is valid and that the run ID is 10 base32 characters"
         )
     return name
 

@@ -25,7 +25,7 @@ START_TIMEOUT = 60.0
 """Seconds allowed for a watchdog to start and acknowledge a record. Starting is slow on a busy machine."""
 
 RESTART_INTERVAL = 5.0
-"""Seconds between attempts to start the watchdog when it is needed for a fault."""
+"""How many seconds to wait for the watchdog to come up before starting it again."""
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -15,13 +15,19 @@ from simian_army.core.clock import Clock
 from simian_army.recovery.watchdog.store import RecordStore, Role
 
 INTERVAL = 1.0
-"""The minimum number of seconds between heartbeats. The interval is longer if the record store is polled slowly."""
+"""The minimum time between heartbeats, in seconds.
+
+Heartbeats are written less often if the watchdog's record store has a long polling interval.
+"""
 
 CLOCK_TOLERANCE = timedelta(seconds=5)
 """The tolerated clock skew between two machines, the same as in the ``skew`` guard."""
 
 STOPPED = "gone"
-"""The heartbeat value that a process writes on a clean shutdown. It is persisted, so do not change it."""
+"""The last heartbeat that a process writes when it shuts down cleanly.
+
+Do not change this string: it is stored, and other processes read it.
+"""
 
 
 class HeartbeatWriter(Struct):

@@ -155,7 +155,7 @@ class WatchdogService:
     def _watch_new(self, stored: StoredRecord, now: float) -> None:
         record = from_text(self.key, self.fleet, stored.text)
         if record is None or record.name != stored.name or record.fault.kind not in self.kinds:
-            reason = "the record was modified, renamed or signed with another key, or belongs to another fleet"
+            reason = "either it was edited or renamed, or it was signed with a different key or fleet name"
             if record and record.name == stored.name:
                 reason = f"the fault kind {record.fault.kind} is not installed"
             log.warning("ignoring watchdog record %s: %s", stored.name, reason)
@@ -172,9 +172,8 @@ class WatchdogService:
 
         The system clock may be wrong, so the result is capped at the fault's duration.
 
-        ``acknowledged`` means that an earlier watchdog process already saw this record. The clock may have been set
-        back since then, so if the last heartbeat from before the restart appears to be in the future, its timestamp is
-        used as the current time.
+        ``acknowledged`` means that the watchdog saw this record before restarting. The clock may have been set back
+        since then, so the current time is taken to be no earlier than the last heartbeat before the restart.
         """
         hold, now = record.fault.hold, self.clock.now()
         if acknowledged:
@@ -213,7 +212,7 @@ class WatchdogService:
             self.records.mark_reverted(name, proof.detail)
         except RecordsError:
             log.exception(
-                "reverted the fault, but could not update its watchdog record; the revert will be repeated safely"
+                "reverted the fault, but could not record that; the watchdog will revert it again, which is harmless"
             )
             return False
         self._watched.pop(name, None)

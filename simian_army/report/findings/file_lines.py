@@ -29,11 +29,12 @@ def path_in_repository(file: str) -> str:
 
 
 def hash_lines(text: str, lines: Collection[int]) -> Mapping[int, str]:
-    """Return a fingerprint for each line number in ``lines``. GitHub uses it to track a finding as the file changes.
+    """Return a fingerprint for each of the given lines. GitHub uses fingerprints to track findings as a file changes.
 
-    The algorithm must match that of the ``upload-sarif`` action, which warns if a fingerprint differs from its own. The
-    fingerprint is a polynomial hash of 100 characters from the start of the line, ignoring spaces and tabs, followed by
-    the number of times that hash has occurred so far.
+    A fingerprint has the form ``hash:count``. The hash covers 100 characters, starting at the beginning of the line and
+    skipping spaces and tabs. The count distinguishes lines that have the same hash.
+
+    The algorithm must match GitHub's ``upload-sarif`` action, which recomputes fingerprints and warns if they differ.
     """
     dense = _INDENT.sub("", text.replace("\r\n", "\n").replace("\r", "\n")) + END_OF_FILE
     units = array("H", dense.encode("utf-16-le", "surrogatepass") + bytes(2 * WINDOW))

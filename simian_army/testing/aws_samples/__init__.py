@@ -41,7 +41,7 @@ class Samples(ABC):
         """Delete the target, if it exists, and the resources that were created for it."""
 
     def marks(self) -> Sequence[tuple[str, str]]:
-        """Return ``(object name, run ID)`` for each fault that is marked somewhere other than in a resource's tags."""
+        """Return ``(object name, run ID)`` for each fault mark that is not stored in tags, such as a zonal shift's."""
         return ()
 
     def change(self, target: Target) -> None:  # noqa: B027 - optional for momentary faults

@@ -168,7 +168,7 @@ class GroupSamples(ZonalSamples):
 
 
 class ClusterSamples(ZonalSamples):
-    """Sample EKS clusters. Each has one node per zone, and is tagged to allow zonal shifts for all of its pods."""
+    """Creates EKS clusters for tests. Each has one node per zone, and opts all of its pods in to zonal shifts."""
 
     kind: ClassVar[str] = "eks-cluster"
     service: ClassVar[str] = "eks"

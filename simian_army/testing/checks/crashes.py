@@ -1,4 +1,4 @@
-"""Check that a fault can still be reverted, no matter when the process crashes or a response is lost."""
+"""Simulate a crash or a lost response at every platform call, and check that the fault can still be reverted."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ _LOST_ANSWERS = (Failure.ANSWER_LOST, Failure.UNREACHABLE, Failure.UNREACHABLE_F
 
 
 def check_crash_points(harness: FaultHarness) -> None:
-    """If `inject` or `revert` crashes at any platform call, every remaining change can be found through the fault's
-    mark, and is undone by the next revert.
+    """If the process crashes partway through `inject` or `revert`, the fault's mark still identifies any changes left
+    behind, and the next revert undoes them.
     """
     deaths = (Failure.PROCESS_DIES,)  # dying after each call also covers dying before the next
     list(_fail_at_each_call(harness, deaths, _die_while_injecting))
@@ -110,7 +110,11 @@ def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) ->
         changes = revert_errors(before, before, before, harness.world.look())
         changes += ["the fault's mark was written"] if mark.run in harness.runs() else []
         refusal = f"{type(result).__name__} ({result})"
-        expect(not changes, f"{when}: inject() raised {refusal}, meaning nothing changed, but {'; '.join(changes[:3])}")
+        expect(
+            not changes,
+            f"{when}: inject() raised {refusal}, which is allowed only if nothing changed, "
+            f"but {'; '.join(changes[:3])}",
+        )
     if kind.reversible:
         harness.restored(fault, mark, before, when)
 

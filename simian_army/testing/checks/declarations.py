@@ -67,7 +67,7 @@ def check_permissions(harness: FaultHarness) -> None:
     kind, always_granted = harness.kind(), {*harness.world.always()}
     used, used_by_reverts = _used_permissions(harness)
     declared = {tuple(permission) for permission in kind.permissions}
-    _expect_none(used - always_granted - declared, "the fault uses permissions that `permissions` does not declare")
+    _expect_none(used - always_granted - declared, "the fault uses permissions that it does not declare")
     if not FaultOptions.of(kind).run_tests:  # the suite only creates and deletes a test pod, and runs no tests on it
         _expect_none(declared - always_granted - used, "the fault declares `permissions` that it never uses")
     revert_permissions = FaultOptions.of(kind).revert_permissions
@@ -126,9 +126,10 @@ def _inject_and_find(harness: FaultHarness, target: Target) -> tuple[Fault, Mark
 
 
 def _revert(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
-    """Revert the fault, and return the index in the request log (``world.asked()``) where the revert's requests begin.
+    """Revert the fault, and return the number of API requests that were made before the revert.
 
-    The ``_revert_*`` variants below return this index too.
+    The caller uses this number to find the revert's own requests in ``world.asked()``. The ``_revert_*`` functions
+    below follow the same convention.
     """
     del before
     revert_begins = len(harness.world.asked())
@@ -152,6 +153,6 @@ def _revert_and_compare(harness: FaultHarness, fault: Fault, mark: Mark, before:
 
 
 def _revert_without_mark(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
-    """Remove the fault's mark from the target, then try to revert. Such a revert may need extra permissions."""
+    """Try to revert a fault after removing its mark, because a revert may need extra permissions in that case."""
     harness.world.strip(fault.target)
     return _revert(harness, fault, mark, before)  # may fail: the change might be another writer's

@@ -139,7 +139,7 @@ def check_revert_many(harness: FaultHarness) -> None:
 def _combine(results: Sequence[Evidence]) -> Evidence:
     """Merge several results into one, which is successful only if they all are.
 
-    If every unsuccessful result is still in progress, so is the merged result.
+    The merged result counts as in progress if some results are in progress and all the others succeeded.
     """
     failed = [result for result in results if not result.holds]
     under_way = bool(failed) and all(result.under_way for result in failed)

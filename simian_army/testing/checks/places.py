@@ -14,8 +14,8 @@ from simian_army.testing.world import HasOtherPlaces, OtherPlace
 
 
 def check_other_place(harness: FaultHarness) -> None:
-    """If the process is killed and its successor connects to another cluster, account, region or server, the revert
-    changes nothing there and does not falsely report success. It still succeeds in the original location.
+    """If the agent is killed and reconnects to the wrong cluster, account, region or server, the revert changes nothing
+    there and does not falsely report success. The revert still works once the agent connects to the right one.
     """
     world = harness.world
     if not isinstance(world, HasOtherPlaces):

@@ -162,7 +162,7 @@ def test_a_broken_chain_says_so_and_counts_from_the_gap() -> None:
     pipeline.release(2, latency=1.05)
     last = pipeline.judge("v4", "v3", latency=1.05)
     assert (last.judgement.verdict, losses(last).baseline) == ("pass", "v3")
-    unknown = "no stored comparisons link that release to v3"
+    unknown = "the history has no comparisons leading from that release to v3"
     assert losses(last).notes == (
         f"v0 is the oldest known release, but {unknown}, so regressions are measured from v3 instead",
     )
@@ -290,5 +290,5 @@ def test_a_named_release_follows_the_last_that_passed_unless_told_otherwise() ->
     judge(2, "v2")
     after_rollback = judge(2, "v3")
     assert after_rollback.releases == ("v1", "v3")
-    assert "v2 did not pass, so it is assumed to have been rolled back" in after_rollback.notes[0]
+    assert "assuming that v2 was rolled back, because it did not pass" in after_rollback.notes[0]
     assert judge(1, "v4", previous="v3").releases == ("v1", "v3", "v4")

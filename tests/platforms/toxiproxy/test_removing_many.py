@@ -123,7 +123,8 @@ def test_what_is_not_sent_in_time_follows_with_the_next_attempt(monkeypatch: pyt
         marked = add_toxics(toxiproxy, stub, server)
         first, second = toxiproxy.remove_all(marked), toxiproxy.remove_all(marked)
     assert [(removal.removed, removal.under_way) for removal in first] == [(True, False)] * 2 + [(False, True)] * 2
-    assert "p2: the toxic will be removed later, because earlier removals took over 10 s" in first[2].trouble
+    postponed = "p2: the toxic will be removed later; removing other toxics has already taken more than 10 s"
+    assert postponed in first[2].trouble
     assert [removal.removed for removal in second] == [False, False, True, True]
 
 

@@ -82,7 +82,7 @@ class Failover(ABC):
         """Return the risks from parameter changes that are pending a reboot, and from scheduled maintenance."""
         risks = {}
         if names := ", ".join(restarts):
-            risks[PARAMETERS] = f"parameter changes are pending a reboot of {names}, and the failover may apply them"
+            risks[PARAMETERS] = f"the failover may apply parameter changes that are waiting for {names} to reboot"
         if work := ", ".join(dict.fromkeys(maintenance)):
             risks[MAINTENANCE] = f"maintenance is pending ({work}) and may begin during the failover"
         return risks
@@ -117,9 +117,8 @@ def last(events: Sequence[Event], *phrases: str) -> Event | None:
 
 
 def beginning(events: Sequence[Event], now: datetime) -> str:
-    """Return the time (ISO 8601) after which AWS events are attributed to the failover that is about to start.
+    """Return a cut-off time (ISO 8601) that separates old AWS events from those of the upcoming failover.
 
-    This time is slightly before ``now``, to allow for clock skew. If any of the existing ``events`` is more recent
-    than that, the time of the latest one is used instead.
+    The cut-off is slightly before ``now``, to allow for clock skew, but never before the latest of ``events``.
     """
     return max([now - _SKEW, *(event.at for event in events)]).isoformat()

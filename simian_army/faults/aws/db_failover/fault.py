@@ -57,7 +57,7 @@ class DbFailover(MomentaryFault):
         ),
     }
     undo: ClassVar[Mapping[str, str]] = {
-        "writer": "the previous writer's name, or the zone of a Multi-AZ instance; empty for a cache in cluster mode",
+        "writer": "the original writer's name (for a Multi-AZ instance, its zone); empty for a cache in cluster mode",
         "shard": "the ID of the cache shard to fail over",
         "since": "the failover's start time, used to ignore earlier AWS events",
         "accepted": "descriptions of the failover risks that the user accepted",

@@ -60,10 +60,10 @@ class _RdsFailover(Failover):
         return self.events("rds", start, SourceType=source_type, SourceIdentifier=self.target.name)
 
     def _unchanged(self, events: Sequence[Event], writer: str, state: str, *, is_at_rest: bool) -> Evidence:
-        """Report that the database still has the same writer, because AWS abandoned the failover or has not finished.
+        """Report that the database has not failed over: AWS has either given up or not finished yet.
 
-        ``writer`` and ``state`` describe the current writer and the database's status in the result's message.
-        ``is_at_rest`` is True if the database is available.
+        ``writer`` and ``state`` are phrases for the message, such as "the writer is still db-1" and "the cluster is
+        available". ``is_at_rest`` is True if the database is available.
         """
         if given_up := last(events, *_GIVEN_UP):
             return Evidence(holds=False, detail=f"{writer}, and AWS reports: {given_up.message.rstrip('.')}")
@@ -184,7 +184,7 @@ class InstanceFailover(_RdsFailover):
         events = self._events("db-instance", now - _RECENT)
         if (earlier := last(events, "failover")) and now - earlier.at < REST:
             raise self.refusal(
-                f"the last failover was less than {span(REST)} ago, and AWS would not complete another so soon; "
+                f"it is too soon for AWS to complete another failover: the last one was less than {span(REST)} ago; "
                 f"wait until {earlier.at + REST:%H:%M} UTC"
             )
         self._expect_no_blue_green(obj)

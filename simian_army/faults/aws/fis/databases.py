@@ -50,10 +50,9 @@ def plan_failovers(port: AwsPort, others: Sequence[Target], now: datetime) -> di
 def unconfirmed_failovers(
     port: AwsPort, template: Target, before: Mapping[str, Json], chosen: Iterable[str]
 ) -> Iterator[Evidence]:
-    """Check each database selected by FIS, and yield an ``Evidence`` if it has not failed over.
+    """Report each database in an FIS experiment that has not failed over, or whose status cannot be read.
 
-    A database that cannot be read is reported too. ``chosen`` holds the selected ARNs, and ``before`` holds the
-    databases' state before the experiment.
+    ``chosen`` lists the ARNs that FIS selected. ``before`` holds each database's state from before the experiment.
     """
     for arn in sorted(chosen):
         if state := before.get(_key(arn)):

@@ -70,7 +70,7 @@ class Fis(Value):
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
         "checked": "the resources that FIS may select, stored as concatenated short hashes",
-        "databases": "the pre-fault primary of each database that FIS may select; omitted if there are no databases",
+        "databases": "for each database that FIS may select, its primary before the fault; omitted if there are none",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -155,7 +155,10 @@ class Fis(Value):
         yield from filter(None, [self.irreversible_because(fault)])
         yield from refusals.of_skipped_actions(template, fault.others)
         if any(other.kind == "network-interface" and other.facts.get(fis.IS_DATABASE) for other in fault.others):
-            yield "a target subnet contains a database or cache, whose standby and recovery will not be checked"
+            yield (
+                "a target subnet contains a database or cache; "
+                "Simian Army will not check that it has a standby or that it recovers"
+            )
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
             yield "the injected API errors affect every workload that uses the IAM role, whether or not it opted in"
@@ -220,14 +223,17 @@ class Fis(Value):
         return Evidence(holds=True, detail=detail, ending=ending if is_over else "")
 
     def _is_effect_pending(self, fault: Fault, start: _Start, experiment: Experiment) -> bool:
-        """Return True if the recovery check must wait, because a completed experiment may still have effects."""
+        """Return True if it is too early to check for recovery, even though the FIS experiment has completed.
+
+        For example, a reboot or a database failover may still be in progress.
+        """
         if _reboots_instances(experiment) or self._is_loss_unnoticed(fault, experiment, start.chosen or {}):
             return True
         # If RDS has abandoned a failover, there is nothing to wait for, and the revert reports it.
         return any(each.under_way for each in self._unconfirmed_failovers(fault, start, experiment))
 
     def _unconfirmed_failovers(self, fault: Fault, start: _Start, experiment: Experiment) -> list[Evidence]:
-        """Check the databases that FIS selected, and return a result for each failover that cannot be confirmed."""
+        """Check that the databases selected by FIS have failed over. Return only the checks that did not pass."""
         before = (fault.undo or {}).get("databases")
         if not before:
             return []
@@ -239,10 +245,10 @@ class Fis(Value):
         return list(unconfirmed_failovers(self.port, fault.target, before, arns))
 
     def _wrong_choice(self, fault: Fault, start: _Start, experiment: Experiment) -> str:
-        """Verify that the experiment uses the template and resources that passed the safety checks.
+        """Verify that FIS is using the same template and resources that passed the safety checks.
 
-        Return a description of any mismatch, or an empty string if there is none. After a successful check, store the
-        resources that FIS selected in ``start``.
+        Return an error message if not, or an empty string if no mismatch is found. Once the resources have been
+        verified, they are saved in ``start.chosen`` and are not checked again.
         """
         if start.chosen is not None:
             return ""
@@ -384,9 +390,9 @@ def _read(described: Json) -> Template:
 
 
 def _checked_template(fault: Fault) -> Template:
-    """Parse and validate the experiment template that is stored in ``Target.facts``.
+    """Parse and validate the fault's experiment template.
 
-    This copy is used because it is the version that the guards checked.
+    The template is read from ``Target.facts`` rather than from AWS, to get the same version that the guards checked.
 
     Raises:
         Refused: the template itself is invalid or unsafe. The resources that it matches are not checked here.

@@ -47,8 +47,8 @@ def of_template(template: Template, scope: str) -> Iterator[str]:
 def _of_action(action: Action, template: Template) -> Iterator[str]:
     if not action.is_passive and not (action.targets and template.targets.keys() >= {*action.targets.values()}):
         yield (
-            "has no target, so the resources that it affects cannot be checked: run this template directly in FIS, "
-            "or use db-failover to fail over a database or cache"
+            "has no target, so the safety checks cannot determine which resources it affects: run this template "
+            "directly in FIS, or use db-failover to fail over a database or cache"
         )
     if action.action_id == REBOOT_DB and action.parameters.get("forceFailover", "").lower() != "true":
         yield "causes an outage without a failover: set forceFailover to true, or use aws:rds:failover-db-cluster"
@@ -62,7 +62,7 @@ def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
     if target.resource_type not in fis.RESOURCE_TYPES:
         yield f"has type {one_line(target.resource_type, 128)}, which cannot be checked for opt-in: remove the target"
     elif target.resource_type == fis.ROLE and not target.resource_arns:
-        yield "selects IAM roles by tag, so it is unknown whether they have opted in: list the roles in resourceArns"
+        yield "selects IAM roles by tag, so they cannot be checked for opt-in: list the roles in resourceArns"
     elif not target.is_bounded:
         how = f"add {fis.OPT_IN_TAGS[0]}=enabled to its resourceTags, or list the resources in resourceArns"
         yield f"could select resources that did not opt in: {how}"

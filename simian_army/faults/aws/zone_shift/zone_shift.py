@@ -32,12 +32,13 @@ _ZONE = r"[a-z]+(-[a-z]+)+-\d+[a-z]|[a-z]+\d+-az\d+"
 _EFFECTS = {
     LoadBalancers.kind: "no new requests will go to {zone}, which has {there} of the {total} healthy targets",
     EksClusters.kind: (
-        "pods in {zone} ({there} of {total} nodes) will stop receiving traffic even if they have not opted in, and "
-        "no new pods will start in that zone. EKS may take several minutes to apply or undo the shift"
+        "pods in {zone}, which has {there} of the {total} nodes, will stop receiving traffic even if they have not "
+        "opted in. No new pods will start in that zone. EKS may take several minutes to apply or undo the shift"
     ),
     "asg": (
-        "the group stops scaling in and launches no instances in {zone}; the instances there ({there} of {total}) "
-        "still receive traffic, unless you also start a zonal shift on their load balancer"
+        "the Auto Scaling group will stop scaling in, and will not launch instances in {zone}. Existing instances in "
+        "that zone ({there} of {total}) will still receive traffic unless you also start a zonal shift on their load "
+        "balancer"
     ),
 }
 
@@ -204,7 +205,7 @@ class ZoneShift(Value):
     def _shifts_of(self, target: Target) -> list[Shift]:
         """Return the target's active zonal shifts, falling back to ``GetManagedResource`` if listing them fails.
 
-        A failing list request may be what triggered the revert, so the revert must work without that request.
+        The fallback matters during a revert: we may be reverting precisely because the shifts cannot be listed.
         """
         try:
             return [shift for shift in active_shifts(self.port.region(target)) if shift.resource == target.id]

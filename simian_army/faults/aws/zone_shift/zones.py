@@ -105,7 +105,7 @@ class ZoneChoice(Value):
                 )
             if there * 100 > self.max_percent * total:
                 return (
-                    f"{there} of {total} {members.what} are in {zone}, which exceeds the limit of "
+                    f"{there} of {total} {members.what} are in {zone}, but a shift may affect at most "
                     f"{self.max_percent}%; add capacity in other zones, or raise `max_percent` in the fault's `params`"
                 )
         return ""

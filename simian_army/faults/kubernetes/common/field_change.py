@@ -58,7 +58,7 @@ class FieldChange(Value):
         if merged is None:
             problem = f"{self} was edited during the fault, and the fault's change cannot be separated from that edit"
             return UndoPatch([], f"{problem}: restore the original lines manually", names_us(value), blocked=True)
-        summary = f"{self} was edited during the fault; that edit was kept, and the fault's change was removed"
+        summary = f"{self} restored, keeping the edits that others made during the fault"
         return UndoPatch(set_value(obj, self.path, merged), summary, names_us(self.after))
 
     def without_our_part(self, value: Any) -> Any:
@@ -180,7 +180,7 @@ def change_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldCh
 def observe_field(port: KubernetesPort, fault: Fault, change: FieldChange) -> tuple[Evidence, dict[str, Any]]:
     """Check that the target still has the injected value, and the label or annotation that records the fault.
 
-    Return the result and the target's current object, which is empty if the target was deleted.
+    Return ``(result, Kubernetes object)``. The object is an empty dictionary if the target was deleted.
     """
     obj = port.get(fault.target)
     if obj is None:

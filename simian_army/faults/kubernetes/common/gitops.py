@@ -13,11 +13,11 @@ from simian_army.faults.kubernetes.common.objects import items_at, pointer, valu
 class Deployer(Value):
     """A GitOps tool, which reconciles objects with their definitions in Git.
 
-    - ``traces``: substrings of the labels, annotations and field managers that the tool leaves on objects.
+    - ``traces``: strings that identify the tool if they appear in an object's labels, annotations or field managers.
     - ``restores``: a phrase that describes when the tool reverts a field that another writer has changed.
     - ``setting``: how to configure the tool to leave the field alone. ``{path}`` is a placeholder for the field's JSON
       pointer.
-    - ``manager``: a field manager name that must match exactly, because it is too short to be used as a substring.
+    - ``manager``: the tool's field manager name, if it is too short to use in ``traces``. It must match exactly.
     """
 
     traces: tuple[str, ...]

@@ -89,7 +89,7 @@ def change_param(fault: Fault) -> str:
     change = str(fault.params.get("change") or ("empty" if value is None else "set"))
     if (change == "set") is (value is None):
         raise Refused(
-            f"{fault.kind}: `value` is required with `change: set` and not allowed otherwise (got `change: {change}`)"
+            f"{fault.kind}: `value` is {'required' if value is None else 'not allowed'} with `change: {change}`"
         )
     return change
 
@@ -106,7 +106,7 @@ def changed_value(fault: Fault, before: str, *, encoded: bool = False) -> str | 
     if change == "remove":
         return None
     if encoded and change == "dns":
-        raise Refused(f"{fault.target}: `change` is 'dns', but the value is not text; use set, remove or empty")
+        raise Refused(f"{fault.target}: `change: dns` works only on plain-text values; use `set`, `remove` or `empty`")
     after = _replace_hosts(fault, before) if change == "dns" else str(fault.params.get("value") or "")
     if encoded:
         after = base64.b64encode(after.encode()).decode()

@@ -98,7 +98,7 @@ def _patched(
     """
     if result is None:
         return Evidence(
-            holds=False, detail="not reverted yet: this attempt timed out before reaching the node", under_way=True
+            holds=False, detail="not reverted yet: timed out before the node could be patched", under_way=True
         )
     if isinstance(result, SimianError):
         return Evidence(holds=False, detail=str(result))
@@ -118,10 +118,10 @@ Without them, a node that has had no pods for ten minutes is considered unneeded
 
 
 _ADDED = "simian-army/keeps-node"
-"""A node annotation listing the autoscaler annotations (``_KEEP_NODE``) added by the fault.
+"""A fault adds annotations to stop autoscalers from removing a node, and lists their names in this annotation.
 
-The revert uses this list to remove them even if the fault's signed annotation (its mark) has been deleted. Watchdogs
-from earlier releases also depend on it.
+With this list, a revert can clean up the node even if the fault's main annotation (its mark) has been deleted.
+Watchdogs from earlier releases also need the list.
 """
 
 UNDO_ANNOTATIONS = {"annotations": "the annotations added by the fault to prevent autoscalers from removing the node"}
@@ -140,8 +140,8 @@ def zone_annotations(nodes: Sequence[Json]) -> dict[str, Any]:
     - ``annotated``: for each of those annotations, the nodes that already have it and must keep it after the revert.
       Omitted if there are none.
 
-    To save space, nodes are identified by their index in ``nodes``. Pass the nodes in the same order as their UIDs
-    appear under the undo data's ``MARKED_OBJECTS`` key.
+    To save space, each node is stored as an index. ``nodes`` must therefore be in the same order as the UIDs in
+    ``undo[MARKED_OBJECTS]``.
     """
     added = [name for name in _KEEP_NODE if any(name not in _annotations(node) for node in nodes)]
     present = {name: [index for index, node in enumerate(nodes) if name in _annotations(node)] for name in added}
@@ -164,8 +164,8 @@ def keep_node(node: Json, undo: Json) -> list[Json]:
 def release_node(node: Json, undo: Json) -> UndoPatch:
     """Return the patch that lets autoscalers remove the node again, by deleting the annotations that the fault added.
 
-    Annotations of unknown origin are left in place. The patch's ``summary`` lists them in a note that can be appended
-    to a message, and is empty if there are none.
+    If we cannot tell whether the fault added an annotation, we keep it. The patch's ``summary`` is then a note about
+    this, to append to the message for the user. Otherwise ``summary`` is empty.
     """
     present = _annotations(node)
     enabled = [name for name in _KEEP_NODE if present.get(name) == "true"]
@@ -174,7 +174,7 @@ def release_node(node: Json, undo: Json) -> UndoPatch:
     else:
         names = [name for name in enabled if name in _planned(node, undo)]
     is_unknown = enabled and _ADDED not in present and "annotations" not in undo  # recorded by an earlier release
-    note = f" (kept {', '.join(enabled)}; manually remove any annotation the fault added)" if is_unknown else ""
+    note = f" (still set: {', '.join(enabled)}; remove any annotation that the fault added)" if is_unknown else ""
     return UndoPatch([{"op": "remove", "path": _path(name)} for name in names], note, certain=_ADDED in present)
 
 

@@ -73,12 +73,12 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
 
 
 def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) -> UndoPatch:
-    """Extend the ``undo`` patch so that it also removes the fault's mark from the object.
+    """Extend the ``undo`` patch so that it also removes the fault's mark (its annotation and label).
 
-    If the mark is already gone, an empty patch is returned in two cases:
+    If the mark is already gone, undoing the change may be unsafe. The patch is then empty in either of these cases:
 
-    - The change may have been made by another writer rather than by the fault.
-    - A newer fault has marked the object. This can happen because a revert may be repeated long after it succeeded.
+    - Another user or controller could have made the change.
+    - A newer fault is active on the object. This can happen because a revert may be repeated long after it succeeded.
     """
     if unmark := port.unmark(obj, mark):
         return UndoPatch([*unmark, *undo.operations], f"{undo.summary}, mark removed")
@@ -89,11 +89,11 @@ def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) ->
 
 
 def unmarked_evidence(target: Target, obj: Json, undo: UndoPatch) -> Evidence:
-    """Check whether a fault has been undone on an object that has lost the fault's mark (its label and annotation).
+    """Check whether a fault has been undone on an object that no longer has the fault's mark (label and annotation).
 
-    The check fails if the fault's change is still present, because that is ambiguous: a user may have removed only the
-    mark, or may have made the same change on purpose after the revert. An operator must decide, and can put the label
-    back to have the change reverted.
+    If the fault's change is still present, the check fails, because we cannot tell what happened. A user may have
+    removed the mark without reverting the fault, or may have made the same change on purpose after the revert. An
+    operator must decide. To have the change reverted, they can put the label back.
     """
     if not (undo.operations or undo.blocked) or marks.is_marked(obj):
         return Evidence(holds=True, detail=NOT_MARKED)

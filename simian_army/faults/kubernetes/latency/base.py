@@ -35,7 +35,7 @@ from simian_army.faults.kubernetes.latency.proxy_pods import (
 from simian_army.faults.kubernetes.latency.proxy_report import describe_effect, describe_end
 
 HELPER_KIND = "service"
-"""The Kubernetes kind of the helper Service, which the fault creates as the owner of its proxy pods."""
+"""The kind of helper object that the fault creates to own its proxy pods."""
 
 
 class ProxyFault(KubernetesFault):
@@ -55,7 +55,7 @@ class ProxyFault(KubernetesFault):
     undo = {
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
-        "struck": "the target, stored so that the fault's signed annotation can be verified",
+        "struck": "identifies the target; needed to verify the signature in the fault's annotation",
         "bearers": "the helper Service that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))

@@ -39,7 +39,7 @@ class DependencyLatency(ProxyFault):
     """Slow down, disrupt or cut connections to an external host.
 
     - Points an `ExternalName` Service at two proxy pods, which forward to the host. TLS passes through.
-    - Takes effect once a client has connected through the proxy pods, within 75 s.
+    - Takes effect once a client connects through the proxy pods. This must happen within 75 s.
     - The host must be listed in `platforms.kubernetes.proxy_pods.hosts`.
     - Affects only new connections, once DNS caches expire. See [external
       hosts](../guides/latency.md#external-hosts).

@@ -7,8 +7,8 @@ During the fault, these clients would connect to the proxy pods instead.
 - Ingress controllers and gateways may pin each client to one pod. If they do, the fault is refused; see
   ``sticky_sessions.py``.
 
-If the objects needed for these checks cannot all be listed, the user normally just gets a warning. However, if
-the Service appears to be behind an AWS load balancer, the fault is refused, because it could cut off that traffic.
+These checks need to list several kinds of object. If a listing fails, the user normally just gets a warning. But if the
+Service appears to be behind an AWS load balancer, the fault is refused rather than risk an outage.
 """
 
 from __future__ import annotations
@@ -70,9 +70,9 @@ _CONTROLLERS = ("alb.networking.azure.io/alb-controller", "application-networkin
 """Ingress classes and Gateway controllers whose load balancers always target pods directly (Azure, AWS VPC Lattice)."""
 
 _AWS = ("service.k8s.aws/", "eks.amazonaws.com/", "gateway.k8s.aws/", "alb.ingress.kubernetes.io/")
-"""Name prefixes that reveal an AWS load balancer, whether it targets pods or nodes.
+"""Prefixes for detecting any AWS load balancer, whether it targets pods or nodes.
 
-They are matched against ``loadBalancerClass``, and against the controllers and annotations of routes.
+They can appear in a Service's ``loadBalancerClass``, or in a route's controller name or annotation keys.
 """
 
 _GROUPS = {"cloud.google.com/neg": "exposed_ports", "cloud.google.com/neg-status": "network_endpoint_groups"}
@@ -138,7 +138,10 @@ def unreadable(found: Found, resources: Iterable[str], namespace: str, question:
 
 
 def network_endpoint_groups(annotations: Mapping[str, str]) -> Iterator[str]:
-    """Yield the names of any Service annotations that show that Google Cloud routes traffic directly to the pods."""
+    """Detect whether Google Cloud routes traffic directly to a Service's pods.
+
+    Yield the name of each annotation that indicates this.
+    """
     for name, field in _GROUPS.items():
         try:
             ports = set(json.loads(annotations.get(name) or "{}").get(field) or ())
@@ -200,8 +203,8 @@ def monitor_warnings(port: KubernetesServicePort, service: Json) -> Iterator[str
         by.append(f"its annotation {_SCRAPE}")
     if by:
         yield (
-            f"Prometheus discovers pods through this Service ({' and '.join(by)}), and will lose their metrics "
-            "during the fault: use other metrics, or discover the pods with a PodMonitor"
+            f"Prometheus discovers pods through this Service ({' and '.join(by)}), so it cannot scrape them during "
+            "the fault: scrape them with a PodMonitor, or use other metrics"
         )
     yield from unreadable(found, MONITORS, "", "whether Prometheus will lose the pods' metrics during the fault")
 

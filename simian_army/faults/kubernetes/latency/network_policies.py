@@ -32,9 +32,11 @@ class Traffic(Value):
 def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]:
     """Yield a message, with a fix, for each problem that NetworkPolicies would cause for the latency fault.
 
-    The fault routes ``traffic`` through proxy pods, which a policy may block or leave unprotected. ``policies`` are all
-    NetworkPolicies in the traffic's namespace. A rule's ``namespaceSelector`` is matched only against that namespace's
-    name label, because its other labels are not known here.
+    The fault routes ``traffic`` through proxy pods. A policy may block these pods, or clients may be able to bypass a
+    policy through them. ``policies`` are all NetworkPolicies in the traffic's namespace.
+
+    Only the name of that namespace is known here, so a ``namespaceSelector`` is matched against
+    ``kubernetes.io/metadata.name`` and no other label.
     """
     ingress = [policy for policy in policies if "Ingress" in policy_types(policy)]
     egress = [policy for policy in policies if "Egress" in policy_types(policy)]
@@ -46,8 +48,8 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
     only_on_pods = [policy for policy in on_pods if not policy_selects(policy, MANAGED)]
     if only_on_pods and not any(policy in ingress for policy in for_proxies):
         yield (
-            f"{_names(only_on_pods)} restricts access to the Service's pods, but the proxy pods would let clients "
-            f"bypass that restriction: add a NetworkPolicy that selects {PROXIES} and admits the same clients"
+            f"{_names(only_on_pods)} restricts access to the Service's pods, but clients could bypass it through the "
+            f"proxy pods: add a NetworkPolicy with the same ingress rules for pods labelled {PROXIES}"
         )
     if on_pods and not any(_admits(policy, "ingress", MANAGED, traffic) for policy in on_pods):
         why = _why(on_pods, "ingress", traffic)
@@ -71,7 +73,7 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
         if limiting and not any(_admits(policy, direction, MANAGED, traffic) for policy in limiting):
             yield (
                 f"{_names(limiting)} prevents proxy pods from calling each other{_why(limiting, direction, traffic)}, "
-                f"so their measurements would fail: allow {direction} traffic between pods labelled {PROXIES}"
+                f"so they cannot measure the fault's effect: allow {direction} traffic between pods labelled {PROXIES}"
             )
     on_clients = [policy for policy in egress if policy not in for_proxies]
     cut_off = [

@@ -50,17 +50,17 @@ _PORTS: Mapping[int, str] = {
 }
 
 _BLOCK_CLIENTS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}
-"""The types of server, keyed by port, that are probed only if the ``probe`` parameter is set.
+"""Ports that are not probed unless the ``probe`` parameter is set, and the servers that use them.
 
-These servers block an IP address that repeatedly connects without logging in. That could lock out other pods that share
-the probe's source address.
+These servers block any IP address that keeps connecting without logging in. A probe could therefore lock out other pods
+that share its address.
 """
 
 
 PROBE = Param(
     str,
-    "protocol used to measure the delay on the first port; needed for non-standard ports. Use `greeting` if the "
-    "server sends data first",
+    "protocol of the first port, used to measure the delay. Set this if the port number is non-standard. Use "
+    "`greeting` for any protocol in which the server sends data first",
     choices=tuple(_PROTOCOLS),
 )
 

@@ -90,13 +90,13 @@ class Reports(Value):
 
 
 def new_selector(fault: Fault, now: datetime, keys: Iterable[str] = ()) -> dict[str, str]:
-    """Return a selector for the proxy pods of a fault that begins now.
+    """Return a Service selector that sends traffic to a new fault's proxy pods.
 
-    - The label value is new for each fault, because an earlier fault's pods may linger for minutes and must get no
-      traffic.
-    - The selector reuses the ``keys`` of the Service's original selector, because `kubectl apply`, Helm 3 and Argo CD
-      merge selectors instead of replacing them. If the Service is redeployed during the fault, the merge then restores
-      the original selector. An extra key would survive the merge, and the Service would match no pod.
+    Each fault uses a unique label value. Proxy pods from an earlier fault can linger for minutes, and must not match.
+
+    The label ``keys`` come from the original selector, so that the Service can safely be redeployed during the fault.
+    `kubectl apply`, Helm 3 and Argo CD merge selectors instead of replacing them. With the same keys, a redeployment
+    simply restores the original values. A new key would be left behind, and the Service would match no pods.
     """
     value = f"{created_object_name(fault)}-{int(now.timestamp()):x}"
     return dict.fromkeys([key for key in keys if key not in TAKEN_LABELS] or [LABEL], value)
@@ -157,8 +157,8 @@ class ProxyPods(Value):
     def end(self, mark: Mark) -> Reports:
         """Notify the proxy pods that the Service has stopped routing to them, and return their status reports.
 
-        Each pod is notified only once. Reports from terminating pods are included, because another process may already
-        have deleted the pods while reverting the same fault.
+        Each pod is notified only once. Another process may be reverting the same fault and may already have deleted the
+        pods, so reports are collected from terminating pods too.
         """
         pods = [pod for pod in self._all_pods() if _annotation(pod, CREATED_FOR) == to_text(mark)]
         to_notify = [pod for pod in pods if not _annotation(pod, ENDING) and not is_terminating(pod)]

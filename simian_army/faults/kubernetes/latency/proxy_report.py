@@ -171,16 +171,16 @@ _HIDDEN: Mapping[str, str] = {
 """Maps each toxic type whose effect the probe may miss to a message that explains why."""
 
 _SURE = 15
-"""A toxic (a toxiproxy effect) is reported as not working only after it should have affected this many requests.
+"""How much evidence the probe needs before it reports that a toxic (a toxiproxy effect) is not working.
 
-This applies to toxics that affect only some connections. For example, if a toxic affects half of them, the probe needs
-30 responses in total. With that many, the chance of overlooking a working toxic is 1 in 200,000 for a delay, and 1 in
-1,000 for jitter.
+If a toxic affects only some connections, a few requests can all miss it by chance. So the probe needs enough responses
+to expect this many affected ones: 30 responses if the toxic affects half of the connections. The chance of overlooking
+a working toxic is then 1 in 200,000 for a delay, and 1 in 1,000 for jitter.
 """
 
 
 def has_effect(spec: SidecarSpec, before: Measurement, during: Measurement) -> bool | None:
-    """Return whether requests fail or slow down as the toxics specify; None if too few were sent to decide."""
+    """Return whether the fault is causing the intended errors or delays, or None if it is too early to tell."""
     toxics = spec.toxics
     share: float = min((toxic["toxicity"] for toxic in toxics), default=1)
     may_fail = any(toxic["type"] in _MAY_FAIL for toxic in toxics)

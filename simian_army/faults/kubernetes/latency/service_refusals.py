@@ -108,7 +108,7 @@ def _field_reasons(service: Json) -> Iterator[str]:
         if annotations.get(name) and unfit in (annotations[name].lower(), ...):
             yield f"the annotation {name} is {maybe_quoted(annotations[name])}: {reason}"
     for name in endpoint_users.network_endpoint_groups(annotations):
-        yield f"the annotation {name} indicates a network endpoint group: {endpoint_users.REASON}"
+        yield f"the annotation {name} shows that a network endpoint group is in use: {endpoint_users.REASON}"
     if "rollouts-pod-template-hash" in (spec.get("selector") or {}):
         yield f"spec.selector has rollouts-pod-template-hash: {_ROLLOUT}"
     if not spec.get("selector") and spec.get("type") != "ExternalName":
@@ -123,7 +123,7 @@ def _cluster_reasons(port: KubernetesServicePort, service: Json) -> Iterator[str
     namespace, name = service["metadata"]["namespace"], service["metadata"]["name"]
     for called in port.extension_services():
         if (called.scope, called.name) == (namespace, name):
-            yield f"the API server calls this Service ({called.used_by}), so its requests would be delayed; {OTHER}"
+            yield f"the API server calls this Service ({called.used_by}) and would be slowed down too; {OTHER}"
     yield from endpoint_users.find_endpoint_users(port, service).refusals
     query = selector_to_query({"matchLabels": value_at(service, ("spec", "selector"))})
     pods = [pod for pod in port.list_namespace("pod", namespace, query) if not is_terminating(pod)]

@@ -21,8 +21,11 @@ _PEER_FIELDS = {"Ingress": "from", "Egress": "to"}
 class Isolation(Value):
     """The traffic that a partition blocks.
 
-    The other end of this traffic is either a network in ``cidrs`` or a pod that has all the labels in ``peers``. If
-    neither is set, all traffic is blocked. ``directions`` are the policy types, ``Ingress`` and ``Egress``.
+    - ``directions``: ``Ingress``, ``Egress`` or both.
+    - ``peers``: block traffic to or from pods that have all of these labels.
+    - ``cidrs``: block traffic to or from these networks.
+
+    Without ``peers`` or ``cidrs``, all traffic in those directions is blocked.
     """
 
     directions: tuple[str, ...]
@@ -98,11 +101,10 @@ def _except(cidrs: Sequence[str], version: int) -> dict[str, list[str]]:
 
 
 def policies_on(pod: Json, policies: Sequence[Json], isolation: Isolation) -> dict[str, list[str]]:
-    """Return the NetworkPolicies that already apply to a pod and overlap with ``isolation``.
+    """Find the existing NetworkPolicies that restrict a pod's traffic in a direction that ``isolation`` would block.
 
-    The result maps each policy's name to the overlapping directions (``Ingress``, ``Egress``).
-
-    A policy with an invalid selector is assumed to match.
+    The result maps each policy's name to those directions (``Ingress``, ``Egress``). A policy with an invalid selector
+    is assumed to select the pod.
     """
     labels = pod["metadata"].get("labels") or {}
     directions = {

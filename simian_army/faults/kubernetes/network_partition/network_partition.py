@@ -50,12 +50,13 @@ class NetworkPartition(KubernetesFault):
         "direction": Param(str, "the direction of the traffic to block", default="both", choices=tuple(DIRECTIONS)),
         "peers": Param(
             dict[str, str],
-            "block traffic to or from pods with these labels, in any namespace; non-pod addresses are blocked too",
+            "cut the target off from pods with these labels, in any namespace; "
+            "this also blocks every address that does not belong to a pod",
             example={"app": "cart"},
         ),
         "cidrs": Param(
             list[str],
-            "networks to block, in CIDR notation; without `cidrs` or `peers`, all traffic is blocked",
+            "CIDR ranges to block; if you set neither `cidrs` nor `peers`, all traffic is blocked",
             example=["10.1.0.0/16"],
         ),
         "enforcer": Param(
@@ -64,7 +65,7 @@ class NetworkPartition(KubernetesFault):
     }
     undo = {
         "label": f"the value that the fault sets for the pod's {LABEL} label",
-        "struck": "the target, stored so that the fault's signed annotation can be verified",
+        "struck": "identifies the target; needed to verify the signature in the fault's annotation",
         "bearers": "the NetworkPolicy that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = (

@@ -84,7 +84,7 @@ def find_endpoint(workload: Workload, services: Iterable[Json], params: Json) ->
     selecting = ranked_services(services, at(workload.template, "metadata.labels") or {}, workload.obj)
     ports = [(each, port) for each in selecting for port in _tcp_ports(each)]
     if not ports:
-        raise Refused("no Service with a TCP port selects the workload's pods, so there is no port to test")
+        raise Refused("there is no port to test: the workload has no Service that exposes a TCP port")
     ports.sort(key=lambda pair: (not is_for_clients(pair[1]), not _protocol(pair[1]).startswith("http")))
     service, port = ports[0]
     if wanted := str(params.get("port") or ""):

@@ -106,7 +106,7 @@ def restore(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
     pod.wait_until(lambda: is_serving(pod, began) or pod.exits() != before or pod.tick.time - began > limit, limit + 30)
     requests = pod.since(began)
     if pod.exits() != before or pod.containers_with_event("Killing", fresh=True):
-        return Stage("a container restarted, so reconnecting was not tested", is_complete=False)
+        return Stage("a container restarted, so the pod's ability to reconnect was not tested", is_complete=False)
     if is_serving(pod, began):
         seconds = max((request.end for request in requests if request.error), default=began) - began
         return Stage(f"recovered {seconds:.1f} s after the dependency was restored", None, (WeaknessId.NO_RECONNECT,))

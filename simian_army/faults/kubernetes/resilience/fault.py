@@ -1,4 +1,4 @@
-"""The ``test-pod`` fault: run an extra pod to test how a workload starts, stops and handles failing dependencies."""
+"""The ``test-pod`` fault: run an extra pod of a workload to test startup, shutdown and dependency failures."""
 
 from __future__ import annotations
 
@@ -196,8 +196,8 @@ class ResilienceTests(KubernetesFault):
         endpoint, isolation = find_endpoint(workload, services, params), isolate(port, workload, services)
         if isolation.gated_because not in ("", SELECTS_ALL) and not params.get("attended"):
             reason = (
-                "the test pod must keep that label. As a result, test errors could appear in the service's metrics. "
-                "To accept this risk, run `simian test` manually"
+                "the test pod must keep that label. Errors caused by the test could then show up in the service's "
+                "metrics. To accept this risk, run `simian test` manually"
             )
             raise Refused(f"{isolation.gated_because}, so {reason}")
         design = PodDesign(endpoint, isolation, port.resilience_settings(), pod_user(port, scope))

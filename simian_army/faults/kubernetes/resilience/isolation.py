@@ -25,8 +25,8 @@ CLUSTER_POLICIES = (
 )
 """The cluster-wide policy resources of network plugins. ``PLUGIN_POLICIES`` lists the namespaced ones.
 
-The selectors in these policies are not parsed. To be safe, a label is kept on the test pod if its key appears anywhere
-in a policy's spec.
+Removing a label from the test pod could change which policies apply to the pod. We do not parse the selectors of these
+policies, so we keep every label whose key appears anywhere in a policy's spec.
 """
 
 

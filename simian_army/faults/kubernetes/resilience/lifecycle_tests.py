@@ -22,16 +22,17 @@ WARM_UP_LIMIT, CLIENT_ERROR_LIMIT = 60.0, 15.0
 BASELINE = 3.0
 LONGEST_GRACE = 60
 LOG_DELAYS = (3.0, 6.0, 12.0, 24.0)
-"""The maximum lag allowed in the sidecar's log, in seconds, for each attempt at the shutdown test.
+"""How many seconds late the sidecar's log may arrive when the shutdown test starts.
 
-If the lag exceeds the limit, the test restarts its traffic and retries with the next higher limit.
+The test tries these limits in order. If the log arrives too late, it restarts its traffic with the next limit.
 """
 
 ENOUGH = 3
 """The minimum number of observations (requests, failures or container exits) that a test needs to draw a conclusion."""
 
 NO_PATH = (
-    "the port serves HTTP, but no request path is known; use --request /PATH, or add the annotation simian-army/request"
+    "the port serves HTTP, but no URL path was given; "
+    "set one with --request /PATH or the simian-army/request annotation"
 )
 _CLIENT_ERRORS = frozenset({"HTTP 400", "HTTP 401", "HTTP 403", "HTTP 404", "HTTP 405"})
 _KILLED = 137
@@ -54,7 +55,8 @@ ADVICE = {
 class KilledWhileStarting(NotTested):
     """Raised if ``container`` failed a probe and was restarted before the pod could serve requests.
 
-    Repeating the test with a longer startup time shows whether the container is merely slow to start.
+    The container may just be slow to start. To find out, the caller can retry with a startup probe that allows more
+    time.
     """
 
     def __init__(self, container: str) -> None:
@@ -154,12 +156,15 @@ def check_shutdown(pod: RunningPod, endpoint: Endpoint, drain: float) -> Resilie
 
 
 def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
-    """Raise an error if a container keeps exiting or was restarted after failing a probe; otherwise return True."""
+    """Raise ``NotTested`` if a container keeps exiting, or was restarted after failing a probe.
+
+    Otherwise, return True so that the call can be part of a ``wait_until`` condition.
+    """
     if pod.started and (killed := pod.containers_with_event("Killing")):
         if pod.ready and any(not request.error for request in pod.since(pod.ready)) and not endpoint.lacks_path:
             raise NotTested(
-                f"the baseline check failed: container {killed[0]} was restarted before the test began, "
-                "because it failed a probe"
+                f"the baseline check failed: container {killed[0]} failed a probe and was restarted before the test "
+                "began"
             )
         raise KilledWhileStarting(killed[0])
     for name, count in pod.exits().items():
@@ -172,10 +177,11 @@ def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
 def start_last_requests(pod: RunningPod, drain: float) -> float:
     """Start the traffic for the shutdown test, and return the current time on the node.
 
-    The sidecar sends requests for slightly longer than ``drain`` seconds and then stops, as real traffic does after a
-    pod is deleted. Some servers would never exit if the requests continued. The sidecar must be given the duration in
-    advance, because it reads its instructions from a volume, and the kubelet does not update a terminating pod's
-    volumes.
+    Real traffic stops soon after a pod is deleted, and some servers never exit until it does. The sidecar therefore
+    stops sending requests after a little more than ``drain`` seconds.
+
+    We must set this duration in advance. The sidecar reads its instructions from a volume, which the kubelet stops
+    updating once the pod is terminating.
 
     Raises:
         NotTested: requests fail, or the sidecar's reports keep arriving too late.

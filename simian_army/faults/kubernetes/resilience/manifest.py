@@ -152,10 +152,11 @@ def _moved(port: int) -> int:
 
 
 def _move_port(spec: Json, dependency: Dependency, port: int) -> bool:
-    """Make the application connect to the dependency on a different port. Return whether ``spec`` was changed.
+    """Resolve a port conflict between the application and the sidecar. Return whether ``spec`` was changed.
 
-    The sidecar normally proxies the dependency on the dependency's own ``port``. If the application also listens on
-    that port, the two would conflict, so ``host:port`` is rewritten in commands, arguments and environment variables.
+    To proxy a dependency, the sidecar normally listens on the same port as that dependency. If the application already
+    uses that port, the sidecar needs another one. This function points the application at the new port by rewriting
+    ``host:port`` in its commands, arguments and environment variables.
     """
     address = re.compile(rf"(?<![-\w.])({'|'.join(map(re.escape, dependency.aliases))}):{port}(?![0-9])")
     before = deepcopy(spec)

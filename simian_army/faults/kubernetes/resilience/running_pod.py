@@ -151,10 +151,10 @@ class RunningPod(Struct):
         return sorted(request for request in self.requests if request.start >= start)
 
     def node_time(self) -> float:
-        """Estimate the current time on the node.
+        """Estimate the current time on the node from the timestamps in the sidecar's log.
 
-        The estimate comes from timestamps in the sidecar's log. Log lines take time to arrive, so it lags by the
-        delivery time of the fastest line so far.
+        The estimate is slightly behind, because log lines take time to reach us. It is off by the shortest delay so
+        far.
         """
         return self.port.clock.monotonic() + (self._offset or 0.0)
 

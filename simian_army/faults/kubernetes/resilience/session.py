@@ -41,7 +41,7 @@ from simian_army.faults.kubernetes.resilience.running_pod import NotTested, Runn
 from simian_army.faults.kubernetes.resilience.workload import Workload
 
 CLEANUP_GRACE = 10
-"""The termination grace period, in seconds, for deleting a used test pod. It does not apply to the shutdown test."""
+"""The grace period, in seconds, for deleting a pod after a test. It does not apply to the shutdown test."""
 
 _CANNOT_TEST = (NotTested, Refused, PlatformError)
 
@@ -49,7 +49,7 @@ _CANNOT_TEST = (NotTested, Refused, PlatformError)
 class ResiliencePlan(Value):
     """The tests planned for one workload. ``report`` is the initial report, in which no test has a result yet.
 
-    ``exempt`` maps each exempted weakness to the text of its exemption.
+    ``exempt`` describes the exemptions that apply to the workload, keyed by weakness ID.
     """
 
     workload: Workload
@@ -74,7 +74,7 @@ class Session(Struct):
 
     - ``pod``: the current test pod.
     - ``create``: a callback that creates the next test pod.
-    - ``is_unused``: True until a test has used the first pod.
+    - ``is_unused``: True if no test has run on ``pod`` yet, so the next test does not need a new pod.
     - ``is_serving``: True if the current pod has served requests without errors, is not being deleted, and has no
       dependency routed through its sidecar.
     """

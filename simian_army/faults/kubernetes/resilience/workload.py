@@ -20,7 +20,7 @@ _DISKS = frozenset(
 _NO_SURGE = (0, "0", "0%")
 _UNSUITABLE = {
     "statefulset": "each StatefulSet pod has its own identity and storage, so an extra pod is unsafe",
-    "daemonset": "a DaemonSet runs one pod on each node, so it is unsafe to add a test pod",
+    "daemonset": "a DaemonSet is meant to run only one pod per node, so an extra pod is unsafe",
 }
 
 
@@ -30,7 +30,8 @@ class Workload(Value):
     - ``obj``: the target Deployment or Rollout. ``source``: the object that defines the pod template, to which
       suggested patches apply. The two differ if a Rollout uses ``workloadRef``.
     - ``template``: the pod template of its current ReplicaSet.
-    - ``replica_sets``: all ReplicaSets in its namespace, any of which could adopt a pod.
+    - ``replica_sets``: all ReplicaSets in the namespace. A test pod must not match their selectors, or one of them
+      could adopt it.
     """
 
     obj: Json
@@ -98,7 +99,7 @@ def _current_template(running: Json, replica_sets: Sequence[Json]) -> dict[str, 
 
 def _strategy_problems(running: Json) -> Iterator[str]:
     if at(running, "spec.strategy.type") == "Recreate":
-        yield "the workload never runs old and new pods together (Recreate strategy), so a test pod may be unsafe"
+        yield "the workload uses the Recreate strategy, so running an extra pod may be unsafe"
     if any(at(running, f"spec.strategy.{kind}.maxSurge") in _NO_SURGE for kind in ("rollingUpdate", "canary")):
         yield "the workload's maxSurge is 0, so running an extra pod may be unsafe"
 

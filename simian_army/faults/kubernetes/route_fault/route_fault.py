@@ -37,7 +37,7 @@ class RouteFault(KubernetesFault):
     - Adds the fault to every HTTP or gRPC route of the resource, except a VirtualService's redirects and direct
       responses. Needs no proxy pods.
     - Takes effect once the resource has been updated and its status shows no error. No requests are measured.
-    - Callers cannot be detected, so only the opt-in of the pods behind the routes is checked.
+    - The pods behind the routes must have opted in. Their callers cannot be detected, so they are not checked.
     - See [side effects and restrictions](../guides/latency.md#requests-in-a-mesh-or-gateway).
     """
 
@@ -194,7 +194,7 @@ def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch
     summary = (
         f"fault removed from {', '.join(field.pointer for field in removed)}"
         if removed
-        else "the injected fault is not present"
+        else "the routes do not contain this fault"
     )
     kept = (
         f"; did not remove {counted(len(fields) - len(removed), 'fault')} set by another user or controller"

@@ -65,7 +65,7 @@ class Routes(Value):
         raise NotImplementedError
 
     def expect_in_use(self, port: KubernetesNearPort, fault: Fault, services: Sequence[Json]) -> None:
-        """Check that the mesh or gateway uses this resource. The check relies only on the Kubernetes objects.
+        """Check that the mesh or gateway uses this resource, as far as we can tell from the Kubernetes objects.
 
         Raises:
             Refused: the resource is not in use.

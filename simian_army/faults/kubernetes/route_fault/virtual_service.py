@@ -70,7 +70,10 @@ class VirtualServiceRoutes(Routes):
 
     def expect_in_use(self, port: KubernetesNearPort, fault: Fault, services: Sequence[Json]) -> None:
         if any(manager == ARGO_ROLLOUTS for manager, *_ in owners_of(self.obj, self.path)):
-            problem = f"Argo Rollouts ({ARGO_ROLLOUTS}) manages this VirtualService, and could remove or copy the fault"
+            problem = (
+                f"Argo Rollouts ({ARGO_ROLLOUTS}) manages this VirtualService, "
+                "and could overwrite or copy the routes that the fault changes"
+            )
             raise Refused(f"{fault.target}: {problem}; choose a VirtualService that no Rollout refers to")
         self._expect_no_gateway_api(port, fault, {service["metadata"]["name"] for service in services})
         if set(value_at(self.obj, ("spec", "gateways")) or ["mesh"]) == {"mesh"}:

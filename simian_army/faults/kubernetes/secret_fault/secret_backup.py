@@ -82,7 +82,7 @@ def delete_backup(secrets: SecretsPort, target: Target, mark: Mark) -> None:
 
 
 class LeftoverBackups(Value):
-    """Finds leftover ``secret-fault`` backup Secrets after all of a fleet's faults have ended.
+    """Finds the backups of Secrets that ``secret-fault`` left behind. Use it after all the fleet's faults have ended.
 
     ``finder`` lists only metadata, and never reads a Secret's values. It must be configured to read
     ``SOURCE_ANNOTATION``, which names the original Secret and key.

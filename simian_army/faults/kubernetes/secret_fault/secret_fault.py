@@ -72,7 +72,7 @@ class SecretFault(KeyFault):
       notifications hold only a salted digest.
     - If the value is a file, [edits to its other lines](../guides/recovery.md#edits-during-a-fault) survive the revert.
     - Denied for immutable Secrets, TLS Secrets, service account tokens and Helm releases.
-    - Denied if the Secret's type requires the value, such as an SSH key. For Docker credentials, `empty` writes `{}`.
+    - Denied if it would remove a required value, such as an SSH key. For Docker credentials, `empty` writes `{}`.
     """
 
     port: KubernetesSecretPort

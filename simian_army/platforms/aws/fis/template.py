@@ -29,7 +29,7 @@ REACH = "experiment-reach"
 CHOSEN_BY, CARRIES, LOST_IN_STOP, UNFIT, IS_DATABASE = "chosenBy", "carries", "lostInStop", "unfit", "isDatabase"
 """The keys in ``Target.facts`` that describe how an FIS experiment template can affect a resource.
 
-- ``CHOSEN_BY``: the names of the template targets that may select it.
+- ``CHOSEN_BY``: the names of the entries in the template's ``targets`` section that may select the resource.
 - ``CARRIES``: the IDs of the resources that run on it, such as a subnet's instances.
 - ``LOST_IN_STOP``: what an instance would lose permanently if it were stopped.
 - ``UNFIT``: the reason why no experiment may touch it.

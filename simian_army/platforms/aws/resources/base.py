@@ -22,8 +22,8 @@ class Resources(ABC):
 
     - ``group_kinds``: the kinds of group whose health this class reports (``KIND`` in ``account/region/KIND/NAME``).
     - ``is_marked_by_tags``: whether active faults leave tags on these resources, which recovery must search for.
-    - ``trial_reads``: the read actions needed to find resources of this kind, each with the parameters of a cheap
-      request that `simian check` sends to test the permission.
+    - ``trial_reads``: cheap requests, as ``{action: parameters}``. `simian check` sends them to verify that it has
+      permission to find these resources.
     - ``fault_reads``: like ``trial_reads``, but for read actions that only faults need. They are tested if such a fault
       is configured.
     - ``trial_changes``: write actions that `simian check` can test on a nonexistent resource. In their parameters,

@@ -122,9 +122,8 @@ def health_of_members(group: Group, arn: str, members: Mapping[str, str], parts:
 
     ``members`` maps each instance's name to its state. ``parts`` does the same for other components, such as shards.
 
-    To count the instances that a fault takes down, guards look up the target ID in ``Health.up``. A failover
-    targets the whole database or cache (``arn``) but takes down only one instance, so the first instance in ``members``
-    is given ``arn`` as its ID.
+    The first instance uses ``arn``, the ID of the whole database or cache, as its own ID. This makes guards count a
+    failover as the loss of one instance: they look for the fault's target ID, which is ``arn``, in ``Health.up``.
     """
     ids = {name: f"{arn}/{name}" if number else arn for number, name in enumerate(members)}
     up = frozenset(ids[name] for name, state in members.items() if state in _SERVING)

@@ -88,7 +88,7 @@ class LoadBalancers(Resources):
         targets = [target for each in groups for target in targets_of(region_client, each)]
         ready = sum(state_of(target) == HEALTHY for target in targets)
         wanted = ready + sum(map(is_ailing, targets))
-        return Health(0 < ready == wanted, ready, wanted, f"{ready} of {wanted} targets of {group} are healthy")
+        return Health(0 < ready == wanted, ready, wanted, f"{ready} of {wanted} targets behind {group} are healthy")
 
 
 class TargetGroups(Resources):
@@ -152,7 +152,7 @@ def state_of(target: Json) -> str:
 
 
 def is_ailing(target: Json) -> bool:
-    """Return True if a load balancer target is unhealthy although it is meant to be serving requests."""
+    """Return True if a load balancer target is failing its health checks, or has yet to pass the initial ones."""
     return state_of(target) in _AILING
 
 
