@@ -46,9 +46,8 @@ class WatchedFault(Struct):
     - ``injected``: when the fault was injected.
     - ``groups``: the affected workloads.
     - ``callers``: the clients of those workloads; None until they have been looked up.
-    - ``stopped``: the pods (by uid) and workloads whose containers the fault is meant to stop.
-    - ``removable``: the pods that the fault is expected to take down. If any other pod terminates, it is not counted as
-      one of the fault's evictions.
+    - ``stopped``: pod UIDs and workloads that the fault is meant to crash. Their crashes do not fail the run.
+    - ``removable``: the pods that the fault may evict or delete. The fault is not blamed if other pods are removed.
     - ``reading``: the lock that a thread holds while it reads the pods.
     - ``judged``: when the fault's outcome became known.
     - ``finished``: when the outcome was recorded.

@@ -384,7 +384,10 @@ def _advice(
     if bad or result.word == "failed":
         yield from (step for group in bad for step in to_look_at(group))
         if result.state == INJECTED:
-            yield Advice("This fault should have been denied. Review the guard settings", simian("why TARGET"))
+            yield Advice(
+                "The step expected a denial, but the fault was injected. Review the guard settings",
+                simian("why TARGET"),
+            )
             return
         is_doubtful = broken and Phase.INTENDED in phases
         doubt = ". The errors continued after the fault ended, so they may be unrelated to it" if is_doubtful else ""

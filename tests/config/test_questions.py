@@ -40,8 +40,8 @@ QUESTIONS = [
     "blackout: ical old.ics has no events in the next year",
     "4 timezone: EST is UTC-0500 all year",
     (
-        "10 safety.blackouts[1].weekdays: no blackout covers Monday before 09:00, "
-        "because that night starts on Sunday, which is not in `weekdays`; add sun"
+        "10 safety.blackouts[1].weekdays: no blackout covers Monday before 09:00: "
+        "an overnight blackout belongs to the day it starts on, and Sunday is not in `weekdays`; add sun"
     ),
     "11 safety.blackouts[2].dates: 2025-12-20..2026-01-06 is in the past",
     "15 monkeys[0].schedule.between: 09:00-05:00 spans midnight; did you mean 09:00-17:00?",

@@ -226,7 +226,7 @@ def monitor(namespace: str = "shop", **spec: Any) -> Json:
     [
         (
             [monitor(selector={"matchLabels": {"team": "a"}})],
-            "through this Service (ServiceMonitor shop/all), and will lose",
+            "through this Service (ServiceMonitor shop/all), so it cannot scrape",
         ),
         ([monitor("monitoring", namespaceSelector={"any": True})], "(ServiceMonitor monitoring/all)"),
         ([monitor("monitoring", namespaceSelector={"matchNames": ["shop"]}, selector={})], "monitoring/all"),

@@ -36,7 +36,7 @@ def test_nothing_that_may_have_to_be_alone_gets_a_second_pod(kind: str) -> None:
     finding = find("replicas", kind, replicas=1, autoscalers=[])
     assert finding.remedy == ""
     assert "If it supports multiple replicas, set spec.replicas: 2 or more" in finding.detail
-    assert "set the annotation simian-army/exempt.replicas: 'REASON, until YYYY-MM-DD'" in finding.detail
+    assert "with the annotation simian-army/exempt.replicas: 'REASON, until YYYY-MM-DD'" in finding.detail
 
 
 def test_an_autoscaler_is_told_how_many_pods_it_must_keep() -> None:

@@ -269,8 +269,8 @@ def _about_blackouts(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) 
             first = today + (weekday - today.weekday()) % 7 * DAY
             if not covering_windows(guard.windows, datetime.combine(first, time(0), guard.zone), guard.zone):
                 message = (
-                    f"no blackout covers {first:%A} before {night.end:%H:%M}, because that night starts on "
-                    f"{first - DAY:%A}, which is not in `weekdays`"
+                    f"no blackout covers {first:%A} before {night.end:%H:%M}: an overnight blackout belongs to the day "
+                    f"it starts on, and {first - DAY:%A} is not in `weekdays`"
                 )
                 yield f"{key}.weekdays", message, f"add {first - DAY:%a}".lower()
 

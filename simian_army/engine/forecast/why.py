@@ -109,7 +109,7 @@ class UpcomingFires(Value):
 
 
 class CurrentAnswer(NamedTuple):
-    """Whether the guards would let a monkey inject a fault right now. ``scene`` holds the data that they checked."""
+    """The result of checking whether a monkey may inject a fault now. ``scene`` is the data that was checked."""
 
     entry: ConfiguredMonkey
     scene: Scene

@@ -187,9 +187,9 @@ WEBHOOKS = {
     API_SERVICE: "API service",
     CRD: "conversion of",
 }
-"""The kinds of object that make the API server call a Service, each with its description for messages.
+"""Display names for the kinds of object that make the API server call a Service.
 
-A message appends the object's name, as in "validating webhook NAME".
+In messages, the display name is followed by the object's name, as in "validating webhook NAME".
 """
 
 

@@ -34,9 +34,9 @@ RESULTS = {"error": "fail", "warning": "warn", "info": "warn"}
 """The PolicyReport ``result`` to write for a finding that needs fixing, keyed by the finding's severity."""
 
 STATES = {"prove": "skip", "proved": "pass"}
-"""The PolicyReport ``result`` to write for a finding that needs no fix, keyed by the finding's state.
+"""Maps the finding states that are not failures to PolicyReport results.
 
-``prove`` means not tested yet, and ``proved`` means tested successfully.
+``prove`` means that the workload has not been tested yet, and ``proved`` means that it passed the test.
 """
 
 SEVERITIES = {"error": "high", "warning": "medium", "info": "info"}

@@ -194,7 +194,7 @@ def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch
     summary = (
         f"fault removed from {', '.join(field.pointer for field in removed)}"
         if removed
-        else "the routes do not contain this fault"
+        else "nothing to remove: the fault is not configured on any route"
     )
     kept = (
         f"; did not remove {counted(len(fields) - len(removed), 'fault')} set by another user or controller"
