@@ -310,8 +310,8 @@ class Select(Section):
     owners: Annotated[Patterns, Some, AfterValidator(_check_owners)] = Field(
         default=(),
         description=(
-            "Kinds of top-level owner to select, such as `Deployment`. Use `none` to select targets that have no "
-            "owner. Kubernetes only."
+            "Select targets whose top-level owner is one of these kinds, such as `Deployment`. Use `none` for "
+            "targets that have no owner. Kubernetes only."
         ),
     )
     min_age: Duration = Field(

@@ -217,7 +217,7 @@ def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
 class Safety(Section):
     """Limits and conditions for all faults."""
 
-    opt_in: OptIn = optional_section("Other tools' labels and annotations that also count as opting in to faults.")
+    opt_in: OptIn = optional_section("Labels and annotations from other tools that also count as an opt-in.")
     blackouts: tuple[BlackoutSection, ...] = Field(
         default=(), description="Time windows in which no new fault starts and any active fault is reverted."
     )

@@ -206,9 +206,9 @@ class MonkeyEntry(Section):
     traffic: bool = Field(
         default=False,
         description=(
-            "Send test traffic to each affected workload's Service, and fail the run if that traffic fails. By "
-            "default, this only opens TCP connections. To send HTTP requests, set the workload's "
-            "`simian-army/request` annotation to a URL path. Kubernetes only."
+            "If true, send test traffic to each affected workload's Service. Repeated errors fail the run. The test "
+            "only opens TCP connections, unless the workload's `simian-army/request` annotation specifies a URL path "
+            "for HTTP requests. Kubernetes only."
         ),
     )
     judge: JudgeSection | None = Field(

@@ -85,7 +85,7 @@ class SteadyStateSection(ProbeSection):
         le=timedelta(hours=1),
         description=(
             "How soon the probe must pass again after the fault ends. A momentary fault, such as a pod eviction, "
-            "ends as soon as it is injected. If this is set, a failing probe does not end the fault early."
+            "ends as soon as it is injected. If this field is set, a failing probe does not end the fault early."
         ),
     )
     tolerated: bool = Field(

@@ -32,7 +32,7 @@ class ResilienceMonkey:
     def by_hand(cls, params: dict[str, Any]) -> ResilienceMonkey:
         """Create the monkey for a test that a user starts with `simian test`.
 
-        ``params`` may hold any test parameter. The constructor accepts just two of them: ``only`` and ``headers``.
+        ``params`` may hold any test parameter, whereas the constructor accepts just ``only`` and ``headers``.
         """
         monkey = cls()
         monkey.params = params

@@ -101,8 +101,8 @@ class BudgetGuard(Value):
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
     """Suggest that the user wait for an active fault to end, or raise the limits that have been reached (``full``).
 
-    Limits that come with their own fix are ignored. If ``per_group`` or ``max_percent`` is among the rest, suggest only
-    waiting.
+    Limits that come with their own fix are ignored. If any remaining limit is ``per_group`` or ``max_percent``, the
+    only suggestion is to wait.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -444,8 +444,8 @@ def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
 def _is_similar(target: Target, attempt: Attempt) -> bool:
     """Return whether an earlier fault counts toward the per-group limits for ``target``.
 
-    This function handles two special cases. All nodes are treated as one group, even if they have different owners.
-    Targets that have no group are grouped by scope, such as their namespace.
+    ``target`` must be a node or an ungrouped target. All nodes count as one group, even if they have different owners.
+    Ungrouped targets count as one group per scope, such as a namespace.
     """
     # Only nodes have an empty scope, so comparing scopes is enough to recognize an earlier fault on a node.
     return attempt.scope == target.scope and (target.kind == "node" or not attempt.group)

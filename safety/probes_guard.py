@@ -32,7 +32,7 @@ class ProbesGuard(Value):
     results instead of waiting for new ones.
 
     If the monkey compares metrics against a control group, the fault is denied unless a suitable control group exists.
-    ``judges`` holds this check for each monkey.
+    ``judges`` maps each such monkey to the function that checks this.
     """
 
     name: ClassVar[str] = "probes"

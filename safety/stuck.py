@@ -49,7 +49,7 @@ class StuckGuard(Value):
         same_group = [attempt for attempt in in_group(scene, stuck) if attempt not in same_kind]
         related = [*same_kind, *same_group]
         if not related:
-            reason = f"not applicable: only other fault kinds on other workloads are stuck; {_describe(stuck)}"
+            reason = f"not applicable: no stuck fault is of the same kind or on the same workload; {_describe(stuck)}"
             return Verdict(self.name, allowed=True, reason=reason)
         return self._denied(_describe(related), related[0], final=False)
 

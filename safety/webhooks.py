@@ -20,7 +20,7 @@ LISTED = 10
 """The maximum number of pods listed in a denial message. The rest appear as a count."""
 
 TEMPLATE = "PodTemplate"
-"""A workload's pod labels are stored in ``Target.levels``, in the entry with this ``kind``."""
+"""The ``kind`` value of the ``Target.levels`` entry that holds a workload's pod labels."""
 
 CHOOSE_ANOTHER = Fix("other", "choose another target: if this one is down, the API server may reject every change")
 UNREADABLE = Fix("other", "make sure that the agent can look up the Services behind webhooks and aggregated APIs")

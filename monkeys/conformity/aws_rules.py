@@ -45,7 +45,7 @@ def check_balancer_zones(target: Target) -> Problem | None:
         return None
     return Problem(
         f"instances in {', '.join(without)} receive no traffic, because the group's load balancer is not enabled "
-        "there; add a subnet for each missing zone. List the existing subnets too, or set-subnets will remove them",
+        "there; add a subnet for each missing zone. Pass the existing subnets too, or set-subnets will remove them",
         aws(
             "elbv2 set-subnets --load-balancer-arn ARN --subnets EXISTING_SUBNETS NEW_SUBNET --region {}",
             _region(target),

@@ -43,7 +43,9 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
     loss = f"the loss of a {rule.survives}"
     if proof := next((each for each in passed if each.requests), None):
         where = f" from probe{'s' * (len(proof.probes) > 1)} {', '.join(proof.probes)}" if proof.probes else ""
-        detail = f"the workload survived {loss} ({describe_fault(proof)}); tested with {proof.requests} requests{where}"
+        detail = (
+            f"the workload survived {loss} ({describe_fault(proof)}), verified with {proof.requests} requests{where}"
+        )
         return Finding(MONKEY, target, rule.name, "info", detail, "proved", proof=proof.run)
     if passed:
         detail = f"the workload's pods recovered from {loss} ({describe_fault(passed[0])}), but {UNMEASURED}"

@@ -55,7 +55,7 @@ def more_pods(target: Target, count: int) -> Problem:
 
     The command is left out in two cases:
 
-    - The workload's autoscaler does not allow ``count`` pods, or may be meant to scale to zero.
+    - The workload has an autoscaler whose maximum is below ``count``, or one that may scale it to zero on purpose.
     - The workload has no autoscaler and is not a multi-replica Deployment. A second pod could damage a workload that
       must run alone, such as a database.
     """

@@ -1,4 +1,4 @@
-"""Let users exempt a workload from a weakness that a resilience test found.
+"""Exemptions let users accept a weakness that a resilience test found in a workload.
 
 These exemptions work like those for conformity rules, because each weakness is treated as a conformity finding.
 """

@@ -171,8 +171,8 @@ class HaltReader(Struct):
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
     """Return the namespaces to check for halts when reading this source.
 
-    A source that halts the whole fleet, such as the halt file, is always read, so return ``FLEET``. For any other
-    source, return ``scopes``, or an empty set if the source belongs to a different platform.
+    For a source that halts the whole fleet, such as the halt file, always return ``FLEET``. For any other source,
+    return ``scopes``, or an empty set if the source belongs to a different platform.
     """
     if not state.source.platform:
         return FLEET

@@ -214,7 +214,7 @@ def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: Zone
 def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
     """Return whether all conditions are true.
 
-    One false condition decides the result, so a CalendarError is re-raised only if no condition is false.
+    If a condition raises CalendarError, the error propagates unless another condition is false.
     """
     return not _any_is(conditions, value=False)
 

@@ -55,8 +55,8 @@ def _with_schedules(
 ) -> tuple[list[Statement], dict[str, list[Statement]]]:
     """Return the IAM statements for the agent and for the EventBridge Scheduler role, as a pair.
 
-    The agent needs to perform ``actions``. The Scheduler needs to restart stopped instances in case the agent fails to.
-    If the Scheduler is not used, the second item is empty.
+    The statements allow the agent to perform ``actions``, and the Scheduler to restart any instances that the agent
+    leaves stopped. If the Scheduler is not used, the second item is empty.
     """
     if not section.scheduler_role or _PASS_ROLE not in actions:
         return reach.statements({action for action in actions if not action.startswith(SCHEDULING)}), {}

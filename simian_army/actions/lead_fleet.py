@@ -50,7 +50,7 @@ def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator
     try:
         context.lease.acquire()
     except NotLeader as error:
-        raise LeaseTaken(f"{error}; run the command again, and the agent will handle it") from error
+        raise LeaseTaken(f"{error}; run the command again to send the request to the agent") from error
     fleet = context.fleet_access
     publish_config(fleet, fleet.settings, by_command=True)
     with _sending_notices(context):

@@ -54,7 +54,7 @@ The allowed delay is also capped at half of the monkey's notice period (``announ
 """
 
 COUNTED = timedelta(hours=1)
-"""How much of the schedule before a run is simulated to predict that run's targets.
+"""To predict a run's targets, we simulate the schedule, starting at most this long before the run.
 
 A run's targets depend on the runs before it, but simulating all of those would be slow for monkeys that run frequently.
 """

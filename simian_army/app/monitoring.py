@@ -211,7 +211,7 @@ class ObservedTrigger:
     _running: bool = False
 
     def __call__(self, agent: Agent) -> Trigger:
-        """Create the agent's scheduler, and return this wrapper for the agent to use in its place."""
+        """Create and wrap the agent's scheduler, and return the wrapper (``self``)."""
         self._trigger = self.make(agent)
         return self
 

@@ -165,7 +165,7 @@ def _check_halts(loaded: LoadedConfig, context: Context) -> Iterator[Evidence]:
 
 
 def _check_earlier_ledgers(context: Context) -> Iterator[Evidence]:
-    """Report any earlier ledger that has events missing from the current one."""
+    """Report previously used ledgers whose events were not copied to the current ledger."""
     for forgotten in find_forgotten(context):
         detail = str(context.loaded.mistake("ledger", str(forgotten), forgotten.advice))
         yield Evidence(holds=not forgotten.in_force, detail=detail, facts={} if forgotten.in_force else {ASKED: True})

@@ -198,8 +198,8 @@ app = _new_app(
         "max_content_width": 100,
         "token_normalize_func": lambda option: older_names.OPTIONS.get(option, option),
     },
-    epilog="`simian COMMAND --help` explains a command. `simian --install-completion` sets up Tab completion; "
-    "start a new shell afterwards.",
+    epilog="Run `simian COMMAND --help` for help with a command. To enable tab completion, run "
+    "`simian --install-completion`, then start a new shell.",
 )
 
 

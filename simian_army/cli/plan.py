@@ -40,10 +40,9 @@ from simian_army.engine.outcome import Candidates
 SHOWN = 10
 """The text output lists at most this many runs per monkey, and this many target groups."""
 GROUPS = 100
-"""The maximum number of extra workloads to check against the guards.
+"""The maximum number of workloads to check against the guards, in addition to those that the simulated runs select.
 
-The plan also checks workloads that none of its runs selected. Knowing which of them the guards would deny improves the
-estimate of how often each workload is targeted.
+Knowing which workloads the guards would deny improves the estimate of how often each one is targeted.
 """
 LONGEST_REASON = 160
 """The maximum length of a denial reason, in characters. `simian why` prints the full text."""

@@ -27,7 +27,7 @@ def report(
         typer.Option(
             "--since",
             metavar="TIME",
-            help="Summarise all workloads and pending fixes since TIME: a duration (90d) or an ISO 8601 timestamp.",
+            help="Summarise all runs since TIME (a duration such as 90d, or an ISO 8601 time) and list pending fixes.",
         ),
     ] = "",
     form: Annotated[

@@ -60,7 +60,7 @@ def revert(
         typer.Option(
             "--force",
             help="Record the run's stuck faults as ended without reverting them, and print the changes left in place. "
-            "If the run has no stuck faults, this applies to all of its active faults. Requires --reason.",
+            "If no faults are stuck, do this for all of the run's active faults instead. Requires --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,

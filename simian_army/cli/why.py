@@ -272,7 +272,7 @@ class _Printer(Value):
     def _print_runs(self, runs: Sequence[LaterAnswer], denying: Sequence[str], approved: str) -> None:
         """Print whether the fault would be allowed in these upcoming runs, which all have the same result.
 
-        If a guard allows the fault now but would deny it then, also print that guard's reason.
+        If a guard allows the fault now but would deny it in these runs, also print that guard's reason.
         """
         times = ", ".join(output.local(run.at, self.zone) for run in runs)
         result = f"denied by {', '.join(denying)}" if denying else f"allowed{approved}"

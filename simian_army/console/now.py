@@ -133,7 +133,7 @@ def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> A
 
 
 def _with_halts(line: Answer, around: FleetState) -> Answer:
-    """Update the page's status headline to show whether the fleet or any namespaces are halted.
+    """Update the page's status headline to show whether the fleet or any namespace is halted.
 
     If the fleet is halted, "Halted." replaces a green headline. Any other headline, such as a warning about an active
     fault, stays in place and is followed by a sentence about the halt.

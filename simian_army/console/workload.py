@@ -116,7 +116,7 @@ def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) 
         return NextRun(None, "No upcoming runs while faults are halted.")
     at, monkey = min(runs)
     has_agent = around.leader and not (around.leader.config and around.leader.config.by_command)
-    return NextRun(at, f"Monkey {monkey} may select this workload{'' if has_agent else ', if an agent is running'}.")
+    return NextRun(at, f"Monkey {monkey} might target this workload{'' if has_agent else ', if an agent is running'}.")
 
 
 def _runs_to_analyse(context: Context, workload: WorkloadCoverage) -> Iterator[str]:

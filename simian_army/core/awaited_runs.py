@@ -17,7 +17,7 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace
 
 RULE = "after-rollout"
-"""The ``rule`` of the FOUND events that record runs waiting to start after a rollout."""
+"""When a rollout triggers a run, the pending run is recorded in the ledger as a FOUND event with this ``rule``."""
 
 LONGEST_WAIT = timedelta(days=7)
 """How long a run that was triggered by a rollout may wait to start before it is dropped."""
@@ -82,8 +82,7 @@ def key_for(ledger: Ledger, monkey: str, workload: Target, revision: str, *, is_
     If the revision already triggered a run, the same key is returned again, so the ledger rejects the duplicate.
     However, if that run was cancelled before it started, for example by a rollback, a new key allows another attempt.
 
-    A rollback does not trigger a revision's first run. So return "" if the revision is not the newest and has never
-    triggered a run.
+    Return "" for an older revision that has never triggered a run, because rolling back to it must not start one.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -87,11 +87,13 @@ class FaultOptions(Value):
       operation finishes or the time is up. Another process may take over the polling, using the result of ``prepare``.
     - ``revert_takes``: how many seconds clients may still see the fault after its revert starts. The agent starts the
       revert this long before the deadline.
-    - ``target_replaces``: True if the target itself replaces what a momentary fault destroys.
+    - ``target_replaces``: True if the target recreates whatever a momentary fault destroys. For example, a restarted
+      Deployment recreates its pods.
     - ``hides_target``: True if listings omit the target while the fault is active.
     - ``other_marked_kinds``: the kinds of object that the fault marks in addition to its target.
-    - ``confirm``: a method that the agent calls about every 10 s while an active fault is allowed to continue. Objects
-      that the fault created can end the fault automatically if the calls stop. A failed call does not end the fault.
+    - ``confirm``: a method that the agent calls about every 10 s while an active fault is allowed to continue. It is
+      a heartbeat, so that helpers such as proxy pods can end the fault if the calls stop. A failed call does not end
+      the fault.
     - ``ends_because``: a method that returns why an active fault must end now, or an empty string. It is called
       whenever the target's opt-in is rechecked. If it raises ``PlatformError``, the opt-in counts as unchecked.
     - ``shortest_hold``: the fault's minimum duration. A shorter ``hold`` in a configuration or game day is an error.

@@ -48,8 +48,8 @@ class GuardOptions(Value):
     What `simian plan` and `simian why` assume about later runs:
 
     - ``same_later``: the verdict for a target will not change, so the guard is called only once.
-    - ``temporary``: a denial expires on its own, as a blackout does. Unless it also sets ``same_later``, the guard must
-      need no more data about a target than a list request returns.
+    - ``temporary``: a denial expires on its own, as a blackout does. Unless it also sets ``same_later``, the guard may
+      rely only on the target data that a list request returns.
 
     For ``early`` guards, which may be called for thousands of targets:
 

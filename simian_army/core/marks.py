@@ -207,7 +207,7 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
 
 
 def is_created_for(mark: Mark, place: str) -> bool:
-    """Return True if the fault created this object's parent resource, judging by the object's name.
+    """Return True if an object's name suggests that it belongs to a resource that the fault created.
 
     ``mark`` is the fault's record, and ``place`` identifies the object as ``kind/namespace/name``. For example,
     ``pod/shop/proxy-x7f2k`` matches if the fault created a resource named ``proxy`` in the ``shop`` namespace.

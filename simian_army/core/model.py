@@ -355,8 +355,8 @@ class Evidence(PublicValue):
     - ``holds``: True if the target is in the expected state. ``detail`` describes what was observed.
     - ``under_way``: True if the platform is still applying the change, so the caller should check again later.
       ``holds`` may already be True, for example while a machine is shutting down.
-    - ``ending``: how the fault ended (``COMPLETED``, ``ABORTED`` or ``BROKEN``), or empty. Set this when checking an
-      active fault to make the engine revert it immediately. When reverting, set it if the fault had already ended.
+    - ``ending``: how the fault ended (``COMPLETED``, ``ABORTED`` or ``BROKEN``), or empty. If you set it when checking
+      an active fault, the engine reverts the fault immediately. When reverting, set it if the fault had already ended.
     - ``code``: a machine-readable category for ``detail``, such as ``lost-mark``.
     - ``brief``: ``detail`` without internal information, to show in results; empty if there is nothing to leave out.
     """

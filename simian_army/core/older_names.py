@@ -3,8 +3,8 @@
 All code that accepts an older name looks it up here. Help, messages and docs do not show these names, except for the
 table that `make docs` writes to docs/getting-started/migrating.md.
 
-Stored data (ledger rows, marks, records) keeps the old names, while JSON output has both. For `--json`, the current
-names come from two tables: ``EVENT_JSON`` in this module and ``EVENT_DATA`` in payloads.py.
+Stored data (ledger rows, marks, records) keeps the old names, while JSON output has both old and current names. For
+`--json`, the current names come from ``EVENT_JSON`` in this module and ``EVENT_DATA`` in payloads.py.
 
 To rename something, rename it in the code and add a row here. Any further steps depend on what you rename:
 

@@ -119,7 +119,7 @@ def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
     """Return any extra kinds of resource that a read-only monkey needs to inspect.
 
-    Some checks matter only for resources that can receive faults. ``affected`` lists those kinds of resource.
+    ``affected`` lists the kinds that the fleet injects faults into. Some of the monkey's checks apply only to these.
     """
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 

@@ -14,7 +14,7 @@ class Scopes(Value):
     """A filter for scopes, such as namespaces. It consists of pattern lists, and a name must pass all of them.
 
     To pass a list, the name must match one of the patterns and not be excluded by a ``!pattern``. If the list has only
-    exclusions, every other name passes.
+    exclusions, a name passes unless it is excluded.
     """
 
     lists: tuple[tuple[str, ...], ...]

@@ -204,7 +204,7 @@ class RunData(SelectionData):
 class SummaryData(SelectionData):
     """A run's summary, stored as the payload of a DENIED or CLOSED event that has no target.
 
-    A summary is written if a user requested the run, or to explain why some selected faults were not injected.
+    A summary is written if a user requested the run, or if we need to explain why faults were not injected.
 
     ``taken`` is how many faults were allowed, and ``denied_by`` counts the denials by guard.
     """
@@ -447,7 +447,7 @@ def _read_steps(steps: Sequence[Json]) -> Sequence[tuple[datetime, str]]:
 
 
 class EndData(EventData):
-    """The payload of the events that record how a fault ended, or that its revert failed.
+    """The payload of the events that record a failed revert or the end of a fault.
 
     These are REVERTED, STUCK and UNKNOWN events, and CLOSED events that have a target.
 

@@ -235,8 +235,8 @@ class Platform(Protocol):
         The search covers the configured scopes (namespaces, regions or servers), plus any given in ``scopes``.
 
         Each target is paired with its mark, the signed record of the fault. Marks that belong to other fleets are
-        skipped. Any other mark needs this fleet's signature for this exact target, or None is yielded in its place.
-        ``Target.facts["mark"]`` then holds the unverified text, or an empty string if the target has only the label.
+        skipped. If any other mark lacks this fleet's signature for this exact target, None is yielded in its place,
+        and ``Target.facts["mark"]`` holds the unverified text, or an empty string if the target has only the label.
 
         Raises:
             PlatformError: some targets could not be read. The readable ones have already been yielded.

@@ -26,7 +26,7 @@ LOOK_BACK = timedelta(days=8)
 """Guards receive at least this much fault history. A guard can define ``looks_back_to`` to request more."""
 
 NAMESPACE = "namespace"
-"""The name of the check that confines a GameDay's faults to its namespace. Verdicts show it as the guard name."""
+"""The guard name reported for the check that confines a GameDay's faults to its namespace."""
 
 
 def check_fault(

@@ -227,7 +227,7 @@ class GroupRecoveryCheck(Struct):
     def release_waiting(self) -> None:
         """Record any postponed fault outcomes that are now ready.
 
-        An outcome is ready once the affected pods have been listed or have terminated. After ``close``, all outcomes
+        An outcome is postponed while the affected pods are being checked for crashes. After ``close``, all outcomes
         are ready. If the run's steady-state probes are still running, the outcome is buffered until they finish.
         """
         with self._lock:

@@ -64,7 +64,7 @@ def _follow(
 ) -> FaultUpdate | None:
     """Check on a slow, irreversible fault: has it taken effect, and has the workload recovered?
 
-    This does not wait. Once the effect is visible, the injection counts as successful, even if it was unconfirmed.
+    This does not wait. If we did not know whether the injection succeeded, seeing its effect confirms that it did.
     """
     held, fault = open_fault.held, open_fault.held.fault
     takes = context.kinds.options[fault.kind].effect_takes

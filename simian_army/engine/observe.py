@@ -30,10 +30,10 @@ LONGEST_SHUTDOWN = 60.0
 
 
 MAX_EFFECT_CHECKS = 10.0
-"""Limits how often the agent checks that active faults are still in effect: this many checks per second in total.
+"""The maximum number of effect checks per second, across all active faults.
 
-Normally, the agent checks a fault each time it rechecks the target's opt-in. With many active faults, it skips some of
-the fault checks to stay within this limit.
+Normally, the agent checks that a fault is still in effect each time it rechecks the target's opt-in. With many active
+faults, it skips some effect checks to stay within this limit.
 """
 
 

@@ -73,7 +73,7 @@ def _tested(scene: Scene, groups: Mapping[str, Health]) -> Sequence[Subject]:
     """Return the images and revision of each workload that a fault tests.
 
     The result covers the target's own workload and the other affected workloads (``groups``). A target such as a
-    Service has no images, so it is left out unless ``groups`` is empty.
+    Service has no images, so it is included only if no other workloads are affected.
 
     The workload's revision number is preferred because it is easy to read. During a rollout, however, pods run
     different revisions, so the target pod's revision label is used instead.

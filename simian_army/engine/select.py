@@ -61,7 +61,7 @@ class SelectionGroup(NamedTuple):
 
 
 class Selection(Value):
-    """The faults proposed for one run, divided into ``groups``. At most ``want`` of them are injected in total.
+    """The faults proposed for one run, divided into ``groups``. At most ``want`` faults are injected in total.
 
     - ``candidates``: the targets that were found, and those among them that are currently eligible.
     - ``due``: the groups that have priority because they have gone too long without a fault.
@@ -105,8 +105,8 @@ def only_announced(
 ) -> Selection:
     """Restrict the selection to the targets whose owners were notified of this run in advance.
 
-    The run still tries to inject the same number of faults. The announcement based that number on the full list of
-    targets, and the run should match the announcement.
+    The number of faults to inject is not recalculated. It should match the announcement, which was based on the full
+    list of targets.
     """
 
     def announced_only(proposals: Iterable[Fault | Finding]) -> Iterator[Fault | Finding]:

@@ -39,8 +39,8 @@ class DayOptions(Value):
 
     - ``from_step``: the first step to run. If None, resume an interrupted game day if there is one, or start at step 1.
     - ``restart``: whether to abandon an interrupted game day.
-    - ``patience``: how long to wait for a user to confirm the next step. None means that the game day is unattended, so
-      it ends if fault injection is halted.
+    - ``patience``: how long to wait for a user to confirm the next step. None means that the game day is unattended.
+      In that case, halting fault injection ends the game day, because no user is there to resume it.
     - ``stopped_by``: the user name to log if the game day is interrupted locally, for example by Ctrl-C. If empty, the
       interruption is logged as a shutdown.
     - ``on_begin``: called with the game day's ID when it starts.
@@ -57,8 +57,8 @@ class DayOptions(Value):
 class RunnerDependencies(Value):
     """The factories that create a game day's step executor and steady-state monitors.
 
-    ``not_reverted`` returns the number of faults that are still active at the end. It must still work after these
-    dependencies have been closed (see ``OpenDependencies``).
+    ``not_reverted`` returns the number of faults that are still active when the game day ends. It must work even after
+    these dependencies have been closed (see ``OpenDependencies``).
     """
 
     executor: Callable[[GameDayLog], StepExecutor]

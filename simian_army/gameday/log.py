@@ -138,7 +138,7 @@ class GameDayLog(Value):
 
         Raises:
             AlreadyLed: another process has just started the game day.
-            AlreadyThere: the plan's key is already in use.
+            AlreadyThere: the ledger already contains ``plan.key``, which prevents a plan from starting twice.
         """
         now, earlier = self.event_factory.clock.now(), [] if self.dry_run or plan.key else self.days_of(plan)
         if lock and earlier and not earlier[-1].result:

@@ -112,7 +112,7 @@ class GameDayProgress(Struct):
     - ``by``: who started the game day. ``first``: the step at which it started.
     - ``leader``: the process that is running the game day, or that ran it last.
     - ``key``: for a GameDay resource, a unique key in the ledger that prevents the same plan from starting twice.
-    - ``lock``: the name of the leader's lock. ``is_lock_shared``: the lock is visible to other machines.
+    - ``lock``: the name of the leader's lock. ``is_lock_shared``: True if the lock is visible to other machines.
     - ``current``: the step that started last. ``wait``: why the next one has not started.
     - ``held_because``: why the next step is waiting for a command even though the plan does not require one.
     - ``is_released``: True once a user has allowed the waiting step to start.

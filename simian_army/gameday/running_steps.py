@@ -80,11 +80,11 @@ class StepExecutor(Protocol):
 
 
 class RunningSteps(Struct):
-    """Starts, follows and reverts a game day's steps. Methods return an `Ending` if the game day cannot continue.
+    """Starts, tracks and reverts a game day's steps. Methods return an `Ending` if the game day cannot continue.
 
     - ``day``, ``halts``: the game day's progress and the fleet's halts, as loaded by the last ``refresh``.
     - ``_read``: the last ledger row that ``refresh`` has read.
-    - ``is_attended``: a person can decide what to do after a halt, so a halt does not end the game day.
+    - ``is_attended``: True if a user can decide what to do after a halt. If False, a halt ends the game day.
     - ``stopped_by``: the user to name in the result if the game day is interrupted, for example by Ctrl-C. If empty,
       the result reports a shutdown instead. A stop command carries its own user name.
     - ``running``: the steps that have started and not ended. There are several if steps overlap.
@@ -272,7 +272,7 @@ class RunningSteps(Struct):
         return next(((found.state, found.reason) for found in results), None)
 
     def conclude(self, number: int) -> Conclusion:
-        """Finish measuring a steady state after the last fault, and return the result."""
+        """Finish measuring the steady state of step ``number`` (``DAY`` for the whole game day). Return the result."""
         with suppress(SimianError):  # the last revert may not have been read yet
             self.refresh()
         monitor = self.monitors.pop(number)

@@ -254,8 +254,8 @@ def _entry(monkeys: Monkeys, step: Step, scope: str) -> ConfiguredMonkey:
 def _choose(possible: Sequence[SuggestedStep], answers: _Answers) -> tuple[list[SuggestedStep], dict[str, str]]:
     """Choose the steps for a suggested game day. Return ``(steps, {omitted fault kind: reason})``.
 
-    A step is normally omitted if a guard permanently denies its fault. The exception is the quorum guard, which ensures
-    that enough pods stay ready. A step that it denies may be included to show that this protection works.
+    A step is normally omitted if a guard permanently denies its fault. However, if the fault is denied because too few
+    pods would stay ready, the step may be included to show that the quorum guard works.
     """
     steps: list[SuggestedStep] = []
     others: list[SuggestedStep] = []

@@ -53,8 +53,8 @@ class Waiter(Struct):
     def _halt(self) -> Halt | None:
         """Return the halt (emergency stop) that is keeping the game day waiting, or None.
 
-        To resume after a halt, a user must lift the halt and then send the continue command. An unattended game day has
-        no such user, so it does not wait unless it was already paused.
+        A halted game day resumes only when a user lifts the halt and then sends the continue command. An unattended
+        game day has no user to do this, so it does not wait unless it was already paused.
         """
         steps, day = self.steps, self.steps.day
         if day.dry_run or not (steps.is_attended or day.held_because):

@@ -108,7 +108,7 @@ class RunComparison(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def add_fault(self, target: Target, others: Sequence[Target], group: Sequence[Target]) -> None:
-        """Add a fault's target to the affected group, along with any other resources that it affects (``others``).
+        """Add a fault's target to the affected group, along with anything else that the fault affects (``others``).
 
         ``group`` lists all the pods or instances in the target's workload. By default, the unaffected ones form the
         control group.
@@ -188,7 +188,7 @@ class RunComparison(Struct):
         self.detail = "; ".join(problems) or "the groups are comparable"
 
     def _judge_harm(self, groups: Sequence[Members], now: float) -> None:
-        """Check new metric samples for a regression, ignoring any that extend past the end of the fault."""
+        """Check new metric samples for a regression. Ignore samples that cover any time after the fault ended."""
         end = min(now - self.reader.source.delay, self.until)
         for time, affected, unaffected in self.reader.read_new(groups, end):
             interim = self.judge.add_sample(affected, unaffected)

@@ -77,7 +77,7 @@ def conclude_metric(
     pairs = _pairs(metric, affected, unaffected, length)
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
-        alike = f", because the samples are correlated and every {length} of them count as one"
+        alike = f", because the samples are correlated and every group of {length} counts as one sample"
         reason = f"too few samples: found {len(differences)}, but need {FEWEST * length}{alike if length > 1 else ''}"
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)

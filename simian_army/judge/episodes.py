@@ -32,8 +32,8 @@ at 4 times the threshold score 20 * (4 - 1) = 60.
 REFERENCE = 2.0
 """The cut-off used to find the worst range of samples, as a multiple of the metric's threshold.
 
-A sample above the cut-off raises a range's score, and a sample below it lowers the score. In the CUSUM algorithm, this
-is called the reference value.
+The cut-off is subtracted from each sample, and the range with the highest sum is the worst. In the CUSUM algorithm, the
+cut-off is called the reference value.
 """
 
 MIN_PRIOR, MAX_PRIOR = 5.0, 15.0

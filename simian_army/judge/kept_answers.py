@@ -61,9 +61,9 @@ class KeptAnswers(Value):
         return replace(compared, judgement=totals.judgement, losses=totals.losses)
 
     def accept(self, releases: Releases, namespace: str = "") -> str:
-        """Make the older of the two ``releases`` the new baseline, and return its name in the history.
+        """Make the older of the two ``releases`` the new baseline, and return the name under which it is stored.
 
-        From now on, only the regressions since that release are added up.
+        Later comparisons measure cumulative regressions from this baseline.
 
         Raises:
             UsageError: the release is not in the history.

@@ -1,4 +1,4 @@
-"""Compare a new release with the old one, using a comparison defined in simian.yaml and the metrics collected so far.
+"""Compare a new release with the old one, using the metrics collected so far. Comparisons are defined in simian.yaml.
 
 No process has to remember when the new release started, because that time is inferred from the metrics. Any process can
 therefore handle a request and return the same result.
@@ -44,7 +44,7 @@ class ComparisonRequest(Value):
     """A request to compare two releases during a rollout.
 
     ``attempt_began`` and ``step_began`` are the Unix times at which this rollout attempt and its current step started.
-    Any samples since ``attempt_began`` can fail the release, but only those since ``step_began`` count towards a pass.
+    Samples from the whole attempt count towards a failure, but only those from the current step count towards a pass.
     """
 
     releases: Releases
@@ -181,7 +181,7 @@ class NamedComparison(Value):
         absent, source = f"has no recent data for {release}", self.settings.source
         if any(not source.missing or source.missing[n] is None for n in self._witnesses()):
             return f"{source} {absent}"
-        fix = "add a metric that exists only while the release runs, such as `(errors or vector(0)) / requests`"
+        fix = "add a metric that has data only while the release is up, such as `(errors or vector(0)) / requests`"
         defaults = "returns only fallback values, which do not prove that the release is running"
         return f"{source} {absent}, or {defaults}: {fix}"
 

@@ -65,8 +65,8 @@ SELECT events.*, (
 def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tuple[AuditEvent, IntentData]]:
     """Yield the latest fault outcomes (JUDGED events), oldest first.
 
-    There is one event for each combination of group, fault kind, outcome and cluster. This includes groups that a fault
-    affected indirectly. Some older events may appear too, so callers must keep the last one for each combination.
+    The result has the latest event for each combination of group, fault kind, outcome and cluster, even for groups that
+    were affected only indirectly. Older events may appear too, so callers must keep the last one for each combination.
 
     Each event comes with data from the fault's INTENDED event, which records the workloads tested and their location.
     Outcomes without that event are skipped, and so are dry runs.

@@ -198,7 +198,7 @@ class SqlLedger(Struct):
     def attempts(self, since: datetime) -> Sequence[Attempt]:
         """Return the faults from ``since`` onwards, plus older ones that are still active or await a failure analysis.
 
-        The oldest fault comes first. The test pods that resilience tests create are included only if they could not be
+        The oldest fault comes first. A ``test-pod`` fault (a resilience test) is included only if its pod could not be
         removed.
         """
         with self.database.read() as connection:
@@ -358,7 +358,7 @@ class SqlLedger(Struct):
             return connection.value(query, since=to_timestamp(since)) or 0
 
     def start_of_runs(self, since: datetime) -> int:
-        """Return the number of the last row to skip when reading all runs that were active at or after ``since``.
+        """Return the row number after which to start reading, to cover all runs active at or after ``since``.
 
         Those runs may have started long before ``since``, so the row may be much older. If there are very many events
         after ``since``, return 0: reading the whole ledger is then faster than searching for the row.

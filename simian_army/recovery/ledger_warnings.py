@@ -83,8 +83,8 @@ class WarningWriter(Struct):
     def targets_listed(self) -> None:
         """Clear the cache of recently changed targets. Call this after a recovery scan has listed the targets.
 
-        We do not warn about a target that has just changed, because the scan may have seen its old state. Clearing the
-        cache ensures that we also skip targets that changed while they were being listed.
+        We do not warn about a target that has just changed, because the scan may have seen its old state. The cache is
+        rebuilt from the ledger on its next use, so it will include any targets that changed during the listing.
         """
         self._recently_changed = None
 

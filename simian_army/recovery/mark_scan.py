@@ -100,8 +100,8 @@ class MarkScan(Value):
         why = f"the target has a fault annotation or tag from run {mark.run}, but that run is not in the ledger"
         if history.status is FaultStatus.UNPROVED:
             why = (
-                "the fault must have taken effect after the run ended: its annotation or tag is on the target, "
-                f"although run {mark.run} is already recorded as {history.end_phase}"
+                "the fault appears to have taken effect after the run ended: "
+                f"run {mark.run} is recorded as {history.end_phase}, but the target has the fault's annotation or tag"
             )
         fault = Fault(mark.kind, target, undo=mark.undo)
         return self.orphans.revert(OrphanedFault(run, fault, mark, MARK, why), history)

@@ -40,7 +40,8 @@ DATES = (datetime(1980, 1, 1, tzinfo=UTC).timestamp(), datetime(9000, 1, 1, tzin
 class Summed(Value, omit_defaults=True):
     """How much a metric has changed in total over several releases, for display on the comparison page.
 
-    ``since`` names the starting release, and is empty if that is the baseline. See ``Loss`` for the other fields.
+    ``since`` is the release from which the change is measured; an empty string means the baseline release. See ``Loss``
+    for the other fields.
     """
 
     status: MetricStatus

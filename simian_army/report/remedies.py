@@ -21,9 +21,9 @@ from simian_army.results.faults import outcome_word
 from simian_army.results.record import ROLLOUT
 
 DONE = "remedy-done"
-"""The rule name and key prefix of the ledger event that marks a remedy as done.
+"""Identifies the ledger event that marks a remedy as done. Used as the event's ``rule`` and as the prefix of its key.
 
-This is a FOUND event, because an ANALYSED event would also unblock the workloads that failed in the run.
+The event's phase is FOUND rather than ANALYSED, which would also unblock the workloads that failed in the run.
 """
 
 CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]

@@ -191,8 +191,8 @@ def cells_of_tests(tests: WorkloadTests, workload: Target, now: datetime) -> dic
 def open_weaknesses(tests: WorkloadTests | None, faults: Mapping[str, Sequence[PastResult]]) -> Iterator[Weakness]:
     """Yield a workload's unresolved weaknesses.
 
-    First yield those that resilience tests found. Then yield one for each kind of fault that the workload failed to
-    withstand the last time. Inconclusive results are ignored.
+    First yield those that resilience tests found. Then yield one for each fault kind whose latest conclusive result is
+    a failure.
     """
     for each in tests.open_weaknesses if tests else ():
         weakness, past = each.weakness, each.found

@@ -156,6 +156,7 @@ def findings_text(states: Iterable[str]) -> str:
 def unchanged_texts(counts: Mapping[str, int]) -> list[str]:
     """Format the counts of untested, proved and exempt findings, as in ``["1 untested", "2 exempt"]``.
 
-    These findings are not problems. Counts of zero are omitted.
+    These findings are not problems: "proved" means that the workload withstood a relevant fault.
+    Counts of zero are omitted.
     """
     return [f"{counts[word]} {word}" for word in STATES.values() if counts.get(word)]

@@ -85,8 +85,8 @@ def step_result(run: RunRecord, expect: str) -> Result:
 def _why_no_proof(run: RunRecord) -> str:
     """Return an empty string if a guard denied the run's fault. Otherwise, explain what happened instead.
 
-    Some game day steps test the guards by attempting a fault that should be denied. A halt (an emergency stop) proves
-    nothing, because it blocks every fault.
+    Some game day steps test the guards by attempting a fault that should be denied. A denial caused only by a halt (an
+    emergency stop) does not count, because a halt blocks every fault.
     """
     if not was_refused(run):
         return "no guard denied it"

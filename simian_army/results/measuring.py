@@ -125,8 +125,8 @@ class SteadyStateRecord(Struct):
     - ``measure``: the function that runs the probes.
     - ``about``: extra data to include in each ledger event.
     - ``comparison``: compares the metrics of affected and unaffected pods or instances.
-    - ``streams``: the request stream of each HTTP probe, by probe name. Streams start with the baseline measurement
-      before the first fault. A run that only monitors a rollout has no streams.
+    - ``streams``: the objects that send each HTTP probe's requests, by probe name. They start with the baseline
+      measurement before the first fault. A run that only monitors a rollout has no streams.
     - ``causes``: for each probe of a Service, the faults that could make it fail, identified by target id. If the probe
       fails, only those faults are reverted and marked as failed.
     """

@@ -29,9 +29,9 @@ The rest of this module calls this the "high rate".
 """
 
 FAILURES, WINDOW = 3, 2.0
-"""When a probe sends requests at a high rate, a single failure is tolerated.
+"""The steady state is violated once ``FAILURES`` requests fail within ``WINDOW`` seconds.
 
-The steady state is violated once ``FAILURES`` requests fail within ``WINDOW`` seconds.
+This applies to probes that send requests at a high rate, for which a single failure is tolerated.
 """
 
 TOO_MANY_REQUESTS = 429

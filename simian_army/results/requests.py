@@ -98,8 +98,8 @@ def requests_to(group: str, totals: Iterable[RequestTotals], *, is_alone: bool) 
 
     Normally, only requests to the workload's own Service count, and ``probe names`` is empty.
 
-    If there were none, fall back to the probes whose URL the user configured, and name them in the result. Such a URL
-    could belong to any workload, so do this only if the run affected no other workload (``is_alone``).
+    If no requests were sent to that Service, fall back to the probes with a user-configured URL, and return their
+    names. Such a URL could belong to any workload, so do this only if the run affected just this one (``is_alone``).
     """
     deciding = [each for each in totals if each.unit == "requests" and each.sent and not each.tolerated]
     if own := sum(each.sent for each in deciding if each.group == group):

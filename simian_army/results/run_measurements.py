@@ -42,9 +42,9 @@ from simian_army.results.measuring import SteadyStateRecord, unknown_steady_stat
 from simian_army.results.request_stream import RequestSource
 
 UNCOMPARED = Reason(Code.TAKEN_OVER, "the process comparing the metrics exited, and the comparison cannot be resumed")
-"""The reason given for ending a fault early after taking it over from another process.
+"""The reason given for ending a fault early when this process takes it over from another.
 
-That process was comparing the fault's metrics when it exited, and a comparison cannot be resumed.
+The other process was comparing the fault's metrics when it exited, and a comparison cannot be resumed.
 """
 
 
@@ -55,7 +55,7 @@ class MeasuredRun(Struct):
     - ``outcomes``: each fault's outcome (a JUDGED event), to be written once the steady-state result is known.
     - ``ended``: when the run's last fault ended; None while a fault is active.
     - ``struck``: when the last fault was injected. It is set only if all of the run's faults are momentary, such as
-      evictions. It then replaces ``ended`` as the start of the measurement period after the faults.
+      evictions. The post-fault measurement is then timed from ``struck`` instead of ``ended``.
     - ``taken_over``: true if an earlier process measured the first part of the run.
     """
 

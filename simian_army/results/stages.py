@@ -86,7 +86,7 @@ class Stages(Value):
                 stage, clean_runs, why = (
                     stage + 1,
                     0,
-                    f"moved up one stage after {self.widen_after} passing runs, most recently run {run}",
+                    f"moved up one stage after {self.widen_after} passing runs; the last was run {run}",
                 )
         return StagePosition(stage, clean_runs, why)
 
@@ -199,7 +199,7 @@ class RowRange(Value):
     There are two ranges:
 
     - ``after < row <= to``: the rows around the monkey's last failure.
-    - ``row > newer``: the rows added since the first read.
+    - ``row > newer``: the rows added since this process first read the monkey's history.
 
     The rows in between are skipped, because they contain no failed runs.
     """
@@ -215,8 +215,8 @@ class RowRange(Value):
 class DecidingRuns(Struct):
     """Loads the past runs that determine a monkey's ramp-up stage.
 
-    A monkey may select more targets as its runs pass, and fewer after a failure. To avoid reading the whole ledger,
-    this class starts at the last failure and widens its search until the stage is certain.
+    A monkey may select more targets after successful runs, and fewer after a failure. To avoid reading the whole
+    ledger, this class starts at the last failure and widens its search until the stage is certain.
     """
 
     ledger: Ledger

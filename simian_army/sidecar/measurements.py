@@ -73,7 +73,7 @@ class Measurements:
     def measure_before(self) -> None:
         """Measure the normal response time before the fault starts. Blocks until the measurement is complete.
 
-        If this pod is a replacement, the Service may already be routing traffic through the fault's proxy pods. To keep
+        If this pod replaces an earlier proxy pod, the fault may already be affecting the Service's traffic. To keep
         the fault out of the measurement, the requests bypass the Service and go directly to the upstream.
 
         Raises:
@@ -95,7 +95,7 @@ class Measurements:
         return self._during_timer.result() if self._during_timer else None
 
     def measure_during(self, *, in_use: bool) -> None:
-        """Measure the response time during the fault with one background request. Do nothing if no request is due yet.
+        """Send a background request, if one is due, to measure the response time during the fault.
 
         ``in_use`` means that client traffic has started to reach the proxy pods. When it first becomes true, the
         earlier results are discarded.

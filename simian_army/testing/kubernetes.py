@@ -177,7 +177,7 @@ class KubernetesWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Start a second cluster that has a copy of the target but no record of any fault, and yield a connection."""
+        """Yield a connection to a second cluster, which has a copy of the target but no record of any fault."""
         server = RecordingServer([])
         server.cluster.random.seed("another cluster")  # the same seed would generate the same UIDs
         server.cluster.store.remove(self._key_of(_KUBE_SYSTEM))

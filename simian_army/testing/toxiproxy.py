@@ -28,7 +28,7 @@ _ONE_MILLISECOND = {
 class LinkWorld:
     """An embedded toxiproxy server for testing faults.
 
-    Each target proxy starts with a third-party toxic, so that tests can check that a fault leaves it alone.
+    Each target proxy starts with an unrelated toxic (a toxiproxy effect), so tests can check that faults preserve it.
     """
 
     fleet, key = "conformance", b"a key that only tests have"

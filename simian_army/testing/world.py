@@ -56,7 +56,7 @@ class World(Protocol):
     def asked(self) -> Sequence[tuple[str, ...]]:
         """Return the permissions that have been used so far, on any connection created by ``port``.
 
-        The format matches a fault kind's ``permissions``. The result is empty if the platform has no permissions.
+        The format matches a fault kind's ``permissions``. The result is empty if the platform has no access control.
         """
         ...
 

@@ -56,7 +56,7 @@ def test_the_limit_of_a_run_says_why() -> None:
         "stage": 2,
         "of": 3,
         "limit": 5,
-        "why": "5% is allowed (moved up one stage after 3 passing runs, most recently run r2); "
+        "why": "5% is allowed (moved up one stage after 3 passing runs; the last was run r2); "
         "the next stage requires 3 consecutive passes (1 so far)",
     }
     assert str(limit).startswith("stage 2 of 3, at most 5 at a time: 5% is allowed")

@@ -336,7 +336,7 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert verdict.fix and verdict.fix.value == "simian revert run-uid-x --force --reason TEXT"
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
-    assert "only other fault kinds on other workloads are stuck" in allowed(guard(scene(recent=[stuck(cart)])))
+    assert "no stuck fault is of the same kind or on the same workload" in allowed(guard(scene(recent=[stuck(cart)])))
     assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "no fault is stuck after a failed revert"
     nodes = (node("n1"), node("n2"))
     assert denied(guard(scene(nodes[0], "node-taint", recent=[stuck("", target="uid-n2")], peers=nodes)))

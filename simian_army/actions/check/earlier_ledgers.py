@@ -145,10 +145,10 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 
 
 def _is_held(context: Context, intent: AuditEvent) -> bool:
-    """Return whether a fault may still be active. ``intent`` comes from an earlier ledger that shows no revert.
+    """Return whether a fault from an earlier ledger may still be active.
 
-    The revert may be in the current ledger instead. An agent does not need the earlier ledger to find the fault: it can
-    use a watchdog record, or an annotation or tag on the target.
+    That ledger has no record of a revert, but the current one might: an agent can also find and revert the fault using
+    a watchdog record, or an annotation or tag on the target.
     """
     if not IntentData.of(intent).is_held or intent.embedded != context.loaded.settings.platforms.embedded:
         return False

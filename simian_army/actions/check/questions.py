@@ -207,7 +207,7 @@ def cluster_questions(loaded: LoadedConfig, cluster: Kubernetes) -> Iterator[Evi
             if names:
                 detail = (
                     f"the label {OPT_OUT} on {kind} {', '.join(names)} does not protect any pods; "
-                    "to protect them, add the label to their workloads too"
+                    "to protect a pod, add the label to its workload too"
                 )
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
 

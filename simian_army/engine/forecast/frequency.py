@@ -41,7 +41,7 @@ class FrequencyEstimate(Struct):
     - If the monkey selects one target per group, every group gets an equal share.
     - If the monkey sets a rate for each group, the shares are proportional to those rates.
 
-    A group is left out if a guard permanently denies a fault on it, unless the forecast allows another fault there.
+    A group is left out if no fault is planned for it and at least one was permanently denied by a guard.
     """
 
     temporary: frozenset[str] = frozenset()
@@ -70,9 +70,9 @@ class FrequencyEstimate(Struct):
     def add_refused(self, checked_fault: CheckedFault) -> None:
         """Record a denied fault, and note whether the denial is permanent.
 
-        Denials are permanent unless the guard is listed in ``self.temporary``. Those that need a manual fix, such as
-        adding replicas, are always permanent. A group with a permanent denial is left out of the estimate, unless the
-        forecast has another fault planned for it.
+        A denial is permanent if its guard is not in ``self.temporary``, or if it needs a manual fix such as adding
+        replicas. A group with a permanent denial is left out of the estimate, unless the forecast has another fault
+        planned for it.
         """
         self._tried.add(group_label(checked_fault.fault.target))
         for verdict in denials(checked_fault.verdicts):

@@ -136,7 +136,7 @@ class SimulatedLedger(Struct):
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
         """Return an ``(INTENDED event, None)`` pair for each fault that has no outcome yet.
 
-        The pairs match the return type of ``Ledger.without_outcome``, where the second item is the fault's end event.
+        None takes the place of the end event that ``Ledger.without_outcome`` would return.
         """
         begun = [_event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open]
         return [*((event, None) for event in begun), *self._stuck()]

@@ -120,8 +120,8 @@ class PreparedFault(Value):
     def prepare(self, fault: Fault) -> Json | None:
         """Call the real fault kind's ``prepare`` method, and return the undo data. The result is cached.
 
-        Return None without making the call if the target already has an active fault, or if reading it would exceed the
-        number of targets that a forecast may read.
+        Return None without making the call if the target already has an active fault, or if the target is not cached
+        and the forecast has already read its maximum number of targets.
         """
         if not self._may_read(fault):
             return None

@@ -1,4 +1,4 @@
-"""Forecast all runs over several days. Each run takes the faults of earlier runs into account."""
+"""Simulate the runs scheduled over several days. Each run's forecast accounts for the faults simulated before it."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            reason = "not checked: the plan has reached its limit on how many targets it looks up"
+            reason = "not checked: the plan has reached its limit on target lookups"
             return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)

@@ -1,4 +1,4 @@
-"""Shared code for AWS faults: a base class for momentary faults, and helpers that check and tag their targets."""
+"""Shared code for AWS faults: a base class for faults that need no revert, and helpers that check and tag targets."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class MomentaryFault(Value):
 
 
 def node_refusal(obj: Json) -> str:
-    """Return an error message for a Kubernetes node or node group, and an empty string for any other resource."""
+    """If the resource is a Kubernetes node or node group, return why it cannot be targeted. Otherwise, return ""."""
     tag = next((key for key in sorted(obj["Tags"]) if key.startswith(_NODE_TAG_PREFIXES)), "")
     if not tag:
         return ""

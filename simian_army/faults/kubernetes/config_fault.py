@@ -43,7 +43,7 @@ class ConfigFault(KeyFault):
         "key": KEY,
         "change": replace(
             CHANGE,
-            meaning=f"{CHANGE.meaning}. `dns` replaces host names with one that does not exist. It looks for them in "
+            meaning=f"{CHANGE.meaning}. `dns` replaces each host name with a nonexistent one. It finds host names in "
             "URLs, in HOST:PORT pairs, and in values that contain nothing but host names",
             choices=(*CHANGE.choices, "dns"),
         ),

@@ -54,7 +54,7 @@ class HogFault(KubernetesFault):
     )
     params = {"image": Param(str, "container image; must include sh, dd and sleep", default="busybox:1.37")}
     undo = {
-        "struck": "identifies the target; needed to verify the signature in the fault's annotation",
+        "struck": "the target's identity, used to verify the signature in the fault's annotation",
         "bearers": "the pod that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = allow("get,list,create,delete", "pods")
@@ -169,7 +169,8 @@ class MemoryHog(HogFault):
 def _millicores(size: int) -> int:
     """Return the pod's CPU limit in millicores.
 
-    The pod needs enough CPU to fill ``size`` MiB of memory before the check for the fault's effect times out.
+    The pod needs enough CPU to fill ``size`` MiB of memory quickly, or we would time out waiting for the fault to
+    take effect.
     """
     return min(1000, max(100, size // 10))
 

@@ -100,7 +100,7 @@ class PodFailure(KubernetesFault):
         present, marked = changed >= len(undo.get("images", {})), marks.is_marked(pod)
         if not (present and marked):
             return marks.marked_evidence(
-                f"the fault's replacement image is set in {counted(changed, 'container')}",
+                f"the fault has replaced the image of {counted(changed, 'container')}",
                 is_changed=present,
                 is_marked=marked,
             )
@@ -157,7 +157,7 @@ def _restore_images(pod: Json, images: Json, new_images: Json) -> UndoPatch:
 
 
 def _was_stopped(status: Json, restarts_before: int) -> bool:
-    """Return whether the kubelet has stopped a container: it has either restarted or failed to pull its image."""
+    """Return whether the kubelet has stopped a container, as shown by a restart or a failed image pull."""
     reason = value_at(status, ("state", "waiting", "reason"))
     if isinstance(reason, str) and reason.startswith(_IMAGE_ERRORS):
         return True

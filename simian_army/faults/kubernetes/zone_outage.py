@@ -61,9 +61,9 @@ class ZoneOutage(KubernetesFault):
     undo = {
         **NodeDrain.undo,
         "zone": "the name of the zone",
-        "struck": "identifies the target; needed to verify the signature in the fault's annotation",
+        "struck": "the target's identity, used to verify the signature in the fault's annotation",
         "bearers": "the UIDs of all nodes that the fault cordons and annotates",
-        "annotated": "which nodes already had each autoscaler annotation before the fault, as indexes into `bearers`",
+        "annotated": "for each autoscaler annotation, the nodes that already had it (as indexes into `bearers`)",
     }
     permissions = NodeDrain.permissions
     cluster_permissions = NodeDrain.cluster_permissions

@@ -72,8 +72,8 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
     ``last`` comes from the ledger. It is the latest attempt to start this generation of the resource, and ``past`` is
     the resulting status.
 
-    The resource's own ``status`` field can prevent a start, but never trigger one. This keeps a game day from running
-    again if the ledger is lost.
+    The resource's own ``status`` field never triggers a start. However, it can prevent one, so that a game day does not
+    run again if the ledger is lost.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:

@@ -46,8 +46,8 @@ class Start(Value):
 def key_of(obj: GameDayObject, occasion: str) -> str:
     """Return a unique ledger key for the event that starts a game day.
 
-    ``occasion`` identifies the trigger: a scheduled time or a command. The same value can be reused once the GameDay
-    resource has a new ``metadata.generation``.
+    ``occasion`` identifies the trigger: a scheduled time or a command. The key includes the GameDay resource's
+    ``metadata.generation``, so the same trigger gets a new key after the spec is edited.
     """
     return f"{PREFIX}{obj.namespace}/{obj.uid}/{obj.generation}/{occasion}"
 

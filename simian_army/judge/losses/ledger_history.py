@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from simian_army.ledger.ledger import SqlLedger
 
 MOST_EVENTS = 5000
-"""How many recent comparisons to read at most.
+"""The maximum number of recent comparisons to read.
 
-A limit is needed because the ledger gains an event every time two releases are compared, even the same two.
+A limit is needed because every comparison adds a ledger event, even if the same releases were compared before.
 """
 
 

@@ -64,9 +64,10 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     """Return the names under which the new and old releases are stored in the history.
 
     The names normally come from ``groups``, the values used to query each release's metrics, such as ``("v2", "v1")``.
-    There are two exceptions: a value may be generic, such as ``canary``, or the user may set ``naming.release``. In
-    both cases, the old release is assumed to be the one still deployed after the last comparison, unless
-    ``naming.previous`` is set. If the new release has no name, one is generated, such as ``release-3``.
+    The user can override them with ``naming.release`` (new) and ``naming.previous`` (old).
+
+    If ``naming.release`` is set, or ``groups`` has a generic value such as ``canary``, the old release defaults to the
+    one left running after the last comparison. If the new release has no name, one is generated, such as ``release-3``.
 
     Set ``is_repeated`` if the samples come from the same release as in the last comparison.
     """
@@ -97,8 +98,8 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
 def find_good(name: str, groups: tuple[str, str], names: Names, history: History) -> str:
     """Return the stored name of the release that the user wants to mark as good.
 
-    ``name`` is usually a release name, in full or shortened. The user may also give the name by which the comparison
-    refers to the new or old release. ``groups`` holds those two names, such as ``("canary", "stable")``.
+    ``name`` is usually a release name, in full or shortened. It may also be one of the two names in ``groups``, which
+    stand for the new and old releases in this comparison, such as ``("canary", "stable")``.
 
     Raises:
         UsageError: there is no such release.
@@ -125,7 +126,8 @@ def _in_full(name: str, known: Sequence[str]) -> str:
 def _roles(groups: tuple[str, str]) -> tuple[bool, bool]:
     """Return two flags, one per name: True for a rollout role such as ``canary``, False for a specific release.
 
-    In a pair such as ``("web", "web-primary")``, both names are roles, because ``web`` is the canary.
+    In a pair such as ``("web", "web-primary")``, both names count as roles: the name without a suffix refers to the
+    canary.
     """
     new, old = ({*_WORD.findall(group.lower())} for group in groups)
     is_old_a_role = bool(ROLES & (old - new))
@@ -150,6 +152,6 @@ def _why_numbered(group: str, name: str, last: Entry | None, *, is_repeated: boo
         why = "used some of the same samples" if is_repeated else "did not pass"
         again = f", replacing the last comparison, which {why}"
     return (
-        f"the name {group} does not identify a specific release, so this one is stored as {name}{again}; "
+        f"the name {group} does not identify a specific release, so the new release is stored as {name}{again}; "
         "to name it yourself, use --release NAME"
     )

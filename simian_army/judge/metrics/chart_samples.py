@@ -53,7 +53,7 @@ class History(Struct):
     def added_to(self, judgement: Judgement) -> Judgement:
         """Return a copy of the judgement with the data that the report needs for its charts.
 
-        Metrics are ranked by importance. The copy includes only the top ``LISTED``, and the top ``DRAWN`` get a chart.
+        The copy has at most ``LISTED`` metrics and ``DRAWN`` charts. The most important metrics take priority.
         """
         numbers = sorted(range(len(judgement.metrics)), key=lambda number: _importance(judgement.metrics[number]))
         drawn, listed = set(numbers[:DRAWN]), sorted(numbers[:LISTED])

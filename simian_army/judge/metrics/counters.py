@@ -24,7 +24,7 @@ ENOUGH = 10
 """A steadily rising series of integers is treated as a counter once it has increased this many times."""
 
 FEWEST = 3
-"""A metric is not suspected of being a counter until its value has changed this many times in both series."""
+"""How many times a metric must change in both the affected and control groups before we suspect it is a counter."""
 
 
 def raw_counter(query: str) -> str:

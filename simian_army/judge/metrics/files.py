@@ -48,7 +48,7 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     groups = _match_names(*tables)
     if not groups[0].keys() & groups[1].keys():
         listed = " and ".join(_listed(list(group)) for group in groups)
-        fix = "give each metric the same name in both files, leaving out the release name"
+        fix = "use the same metric names in both files; a metric name should not include the release name"
         raise UsageError(f"{affected} and {unaffected} have no metric in common: {listed}; {fix}")
     names = list(dict.fromkeys(name for group in groups for name in group))
     units = {name: _common_unit(name, [*groups[0].get(name, ()), *groups[1].get(name, ())]) for name in names}

@@ -14,7 +14,7 @@ from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series
 
 RETRIES = 2
-"""Stop retrying a failed query once the reader is this many samples behind, and record those samples as missing."""
+"""A failed query is retried until this many samples are overdue. Those samples are then recorded as missing."""
 
 Sample: TypeAlias = tuple[float, Series, Series]
 """The metric values for one time interval, as ``(Unix start time, affected, unaffected)``.

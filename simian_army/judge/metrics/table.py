@@ -149,9 +149,8 @@ def _samples(name: str, column: Sequence[tuple[str, float, str]], marks: set[str
 def _decimal_mark(cell: str, proven: set[str], separator: str) -> str:
     """Return the decimal separator to assume for an ambiguous cell such as ``1,234``, or an empty string if unknown.
 
-    ``proven`` holds the decimal separators found in unambiguous cells. If they all agree, that is the result. Otherwise
-    we guess: a comma in semicolon-delimited files, and a point in others. We discard the guess if it does not appear in
-    the cell.
+    ``proven`` holds the decimal separators found in unambiguous cells. If there is exactly one, return it. Otherwise,
+    assume a comma in semicolon-delimited files and a point in other files, but only if the cell has that character.
     """
     if len(proven) == 1:
         return next(iter(proven))

@@ -62,7 +62,7 @@ NEXT_STEPS = {
     Phase.CHANGED: "`simian conform{config}` lists all findings, with the commands that fix them.",
     Phase.HALTED: (
         "new faults are blocked, and active faults are being reverted (see `simian status{config}`). To lift the "
-        "halt, run `simian resume --reason TEXT{config}`. It also lists any halts that only other teams can lift."
+        "halt, run `simian resume --reason TEXT{config}`, which also lists any halts that only other teams can lift."
     ),
     Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect; see `simian status{config}`.",
     Phase.COMPARED: "`simian audit --phase compared{config}` lists the earlier comparisons.",

@@ -55,8 +55,8 @@ class CallerSearch(Struct):
     def find(self, targets: Sequence[Target]) -> Callers:
         """Find the workloads that call these targets, which may be Services or pods.
 
-        A workload is assumed to call a Service if it mentions the Service's name. For a pod, the search uses the
-        Services that select the pod.
+        A workload is assumed to call a Service if the Service's name appears in the workload's configuration. For a
+        pod, the search uses the Services that select the pod.
         """
         gaps: list[str] = []
         services = set(self._services(targets, gaps))

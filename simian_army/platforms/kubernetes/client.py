@@ -212,4 +212,4 @@ class KubernetesClient:
             return PlatformError(f"{self.host}: {call}: the API server cannot be reached ({error}); {hint}")
         if call.method == "GET":
             return PlatformError(f"{self.host}: {call}: no response within {self.timeout:g} s ({error})")
-        return Unknown.after(f"{self.host}: {call}: sent, but no response was received ({error})")
+        return Unknown.after(f"{self.host}: {call}: the request was sent, but no response arrived ({error})")

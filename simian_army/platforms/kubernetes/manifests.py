@@ -46,8 +46,8 @@ def find_in_manifests(manifests: Sequence[Manifest], selectors: Sequence[Selecto
     Each target's id is its index in ``manifests``. Its file name and line number are stored in ``Target.facts``.
 
     The files may cover several clusters, such as staging and production (see ``split_into_clusters``). Each cluster is
-    searched separately, so a shared object is returned once per cluster. If a cluster appears to have no Services, they
-    may be defined in other files, so they are treated as unknown rather than missing.
+    searched separately, so a shared object is returned once per cluster. If the files define no Services for a cluster,
+    its Services are treated as unknown rather than missing, because they may be defined elsewhere.
     """
     stored = [_with_metadata(number, manifest.content) for number, manifest in enumerate(manifests)]
     places = [(manifest.file, _identity(obj)) for manifest, obj in zip(manifests, stored, strict=True)]

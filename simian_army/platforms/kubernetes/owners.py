@@ -82,14 +82,14 @@ class Owners(Struct):
         return frozenset(meta.name for meta in metas)
 
     def prefer_one_list(self, namespaces: int, *, whole: bool = False) -> bool:
-        """Return whether to use one cluster-wide list instead of a separate list for each namespace.
+        """Return whether to send one cluster-wide list request instead of one request per namespace.
 
-        ``namespaces`` is the number of namespaces needed. Use one list in any of these cases:
+        ``namespaces`` is the number of namespaces needed. Send a single request in any of these cases:
 
         - Many namespaces are needed.
         - We do not know which namespaces the cluster has.
-        - ``self.wide`` is set, and at least half of the namespaces are needed. This case excludes lists of full objects
-          (``whole``): with separate lists, we can parse one response while the others are still arriving.
+        - ``self.wide`` is set, and at least half of the namespaces are needed. This does not apply when we fetch full
+          objects (``whole``), because separate requests let us parse one response while the others are still arriving.
         """
         most = self.wide and not whole and namespaces * 2 >= len(self._namespaces)
         return most or namespaces > self.bulk.lists.separate or not self._namespaces

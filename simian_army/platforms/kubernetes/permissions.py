@@ -149,8 +149,8 @@ READ_FOR: Mapping[str, frozenset[str]] = {
 }
 """Some RBAC permissions are needed only to read extra data about a target, such as its PodDisruptionBudgets.
 
-Each key here is a ``when`` condition in ``TABLE``, and each value is a set of keys in ``Target.facts``. The permission
-is required if a selector requests any of those facts.
+Each key here is a ``when`` condition in ``TABLE``, and each value is a set of keys in ``Target.facts``. A permission
+with that condition is required if a selector requests any of those facts.
 """
 
 

@@ -121,8 +121,8 @@ class PodFeeds(Struct):
 class Feed(Struct):
     """Watches a set of pods in a background thread, caches their state, and reports changes to listeners.
 
-    ``listeners`` are registered per workload. A pod may terminate before we first list the pods. To catch such pods
-    too, set ``since`` to an earlier resourceVersion for the first watch to start from.
+    ``listeners`` are registered per workload. To catch pods that terminate before the initial list request, set
+    ``since`` to an earlier resourceVersion. The first watch then starts from that version.
     """
 
     finder: Finder

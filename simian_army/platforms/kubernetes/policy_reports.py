@@ -34,7 +34,7 @@ RESULTS = {"error": "fail", "warning": "warn", "info": "warn"}
 """The PolicyReport ``result`` to write for a finding that needs fixing, keyed by the finding's severity."""
 
 STATES = {"prove": "skip", "proved": "pass"}
-"""Maps the finding states that are not failures to PolicyReport results.
+"""Maps a finding's state to a PolicyReport result. States that indicate a failure are not listed.
 
 ``prove`` means that the workload has not been tested yet, and ``proved`` means that it passed the test.
 """

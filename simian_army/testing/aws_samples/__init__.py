@@ -41,7 +41,7 @@ class Samples(ABC):
         """Delete the target, if it exists, and the resources that were created for it."""
 
     def marks(self) -> Sequence[tuple[str, str]]:
-        """Return ``(object name, run ID)`` for each fault mark that is not stored in tags, such as a zonal shift's."""
+        """Return ``(object name, run ID)`` for each active fault that is not marked by tags, such as a zonal shift."""
         return ()
 
     def change(self, target: Target) -> None:  # noqa: B027 - optional for momentary faults

@@ -24,7 +24,7 @@ def check_mark_lost(harness: FaultHarness) -> None:
         warn(
             f"{harness.kind().name}: after the fault's mark was removed, the revert reported success, but "
             f"{', '.join(left[:5])}. revert() should undo the change, or return holds=False if it cannot be sure that "
-            "the fault made it"
+            "the fault caused the change"
         )
 
 

@@ -70,7 +70,7 @@ class Fis(Value):
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
         "checked": "the resources that FIS may select, stored as concatenated short hashes",
-        "databases": "for each database that FIS may select, its primary before the fault; omitted if there are none",
+        "databases": "the original primary of each database that FIS may select; omitted if there are no databases",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -247,7 +247,7 @@ class Fis(Value):
     def _wrong_choice(self, fault: Fault, start: _Start, experiment: Experiment) -> str:
         """Verify that FIS is using the same template and resources that passed the safety checks.
 
-        Return an error message if not, or an empty string if no mismatch is found. Once the resources have been
+        Return a description of any mismatch, or an empty string if none is found. Once the resources have been
         verified, they are saved in ``start.chosen`` and are not checked again.
         """
         if start.chosen is not None:

@@ -62,7 +62,7 @@ def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
     if target.resource_type not in fis.RESOURCE_TYPES:
         yield f"has type {one_line(target.resource_type, 128)}, which cannot be checked for opt-in: remove the target"
     elif target.resource_type == fis.ROLE and not target.resource_arns:
-        yield "selects IAM roles by tag, so they cannot be checked for opt-in: list the roles in resourceArns"
+        yield "selects IAM roles by tag, so their opt-in status cannot be checked: list the roles in resourceArns"
     elif not target.is_bounded:
         how = f"add {fis.OPT_IN_TAGS[0]}=enabled to its resourceTags, or list the resources in resourceArns"
         yield f"could select resources that did not opt in: {how}"

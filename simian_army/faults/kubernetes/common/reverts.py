@@ -75,7 +75,7 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
 def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) -> UndoPatch:
     """Extend the ``undo`` patch so that it also removes the fault's mark (its annotation and label).
 
-    If the mark is already gone, undoing the change may be unsafe. The patch is then empty in either of these cases:
+    If the mark is already gone, undoing the change is unsafe in two cases, so an empty patch is returned:
 
     - Another user or controller could have made the change.
     - A newer fault is active on the object. This can happen because a revert may be repeated long after it succeeded.

@@ -55,7 +55,7 @@ class ProxyFault(KubernetesFault):
     undo = {
         "proxies": "the selector of the proxy pods",
         "owners": OWNERS,
-        "struck": "identifies the target; needed to verify the signature in the fault's annotation",
+        "struck": "the target's identity, used to verify the signature in the fault's annotation",
         "bearers": "the helper Service that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))

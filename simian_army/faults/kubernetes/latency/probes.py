@@ -50,7 +50,7 @@ _PORTS: Mapping[int, str] = {
 }
 
 _BLOCK_CLIENTS: Mapping[int, str] = {22: "SSH servers", 3306: "MySQL"}
-"""Ports that are not probed unless the ``probe`` parameter is set, and the servers that use them.
+"""The servers, keyed by port, that are probed only if the ``probe`` parameter is set.
 
 These servers block any IP address that keeps connecting without logging in. A probe could therefore lock out other pods
 that share its address.

@@ -92,7 +92,7 @@ class Reports(Value):
 def new_selector(fault: Fault, now: datetime, keys: Iterable[str] = ()) -> dict[str, str]:
     """Return a Service selector that sends traffic to a new fault's proxy pods.
 
-    Each fault uses a unique label value. Proxy pods from an earlier fault can linger for minutes, and must not match.
+    Each fault uses a unique label value to avoid selecting an earlier fault's proxy pods, which can linger for minutes.
 
     The label ``keys`` come from the original selector, so that the Service can safely be redeployed during the fault.
     `kubectl apply`, Helm 3 and Argo CD merge selectors instead of replacing them. With the same keys, a redeployment

@@ -173,9 +173,9 @@ _HIDDEN: Mapping[str, str] = {
 _SURE = 15
 """How much evidence the probe needs before it reports that a toxic (a toxiproxy effect) is not working.
 
-If a toxic affects only some connections, a few requests can all miss it by chance. So the probe needs enough responses
-to expect this many affected ones: 30 responses if the toxic affects half of the connections. The chance of overlooking
-a working toxic is then 1 in 200,000 for a delay, and 1 in 1,000 for jitter.
+If a toxic affects only some connections, a few requests can all miss it by chance. The expected number of affected
+responses must therefore reach this value, which takes 30 responses if half of the connections are affected. The chance
+of overlooking a working toxic is then 1 in 200,000 for a delay, and 1 in 1,000 for jitter.
 """
 
 

@@ -65,7 +65,7 @@ class NetworkPartition(KubernetesFault):
     }
     undo = {
         "label": f"the value that the fault sets for the pod's {LABEL} label",
-        "struck": "identifies the target; needed to verify the signature in the fault's annotation",
+        "struck": "the target's identity, used to verify the signature in the fault's annotation",
         "bearers": "the NetworkPolicy that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
     }
     permissions = (

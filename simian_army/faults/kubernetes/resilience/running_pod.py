@@ -153,8 +153,7 @@ class RunningPod(Struct):
     def node_time(self) -> float:
         """Estimate the current time on the node from the timestamps in the sidecar's log.
 
-        The estimate is slightly behind, because log lines take time to reach us. It is off by the shortest delay so
-        far.
+        The estimate lags slightly, by the shortest time that any log line has taken to reach us.
         """
         return self.port.clock.monotonic() + (self._offset or 0.0)
 

@@ -29,7 +29,7 @@ class Workload(Value):
 
     - ``obj``: the target Deployment or Rollout. ``source``: the object that defines the pod template, to which
       suggested patches apply. The two differ if a Rollout uses ``workloadRef``.
-    - ``template``: the pod template of its current ReplicaSet.
+    - ``template``: the pod template of the workload's current ReplicaSet.
     - ``replica_sets``: all ReplicaSets in the namespace. A test pod must not match their selectors, or one of them
       could adopt it.
     """

@@ -71,7 +71,7 @@ class VirtualServiceRoutes(Routes):
     def expect_in_use(self, port: KubernetesNearPort, fault: Fault, services: Sequence[Json]) -> None:
         if any(manager == ARGO_ROLLOUTS for manager, *_ in owners_of(self.obj, self.path)):
             problem = (
-                f"Argo Rollouts ({ARGO_ROLLOUTS}) manages this VirtualService, "
+                f"Argo Rollouts controls this VirtualService (field manager: {ARGO_ROLLOUTS}) "
                 "and could overwrite or copy the routes that the fault changes"
             )
             raise Refused(f"{fault.target}: {problem}; choose a VirtualService that no Rollout refers to")

@@ -122,8 +122,8 @@ def health_of_members(group: Group, arn: str, members: Mapping[str, str], parts:
 
     ``members`` maps each instance's name to its state. ``parts`` does the same for other components, such as shards.
 
-    The first instance uses ``arn``, the ID of the whole database or cache, as its own ID. This makes guards count a
-    failover as the loss of one instance: they look for the fault's target ID, which is ``arn``, in ``Health.up``.
+    Guards look for the fault's target in ``Health.up``, but here the target is the whole database or cache (``arn``).
+    We therefore use ``arn`` as the first instance's ID, so that a failover counts as the loss of one instance.
     """
     ids = {name: f"{arn}/{name}" if number else arn for number, name in enumerate(members)}
     up = frozenset(ids[name] for name, state in members.items() if state in _SERVING)
