@@ -142,7 +142,7 @@ class BlackoutSection(Section):
             raise ValueError(f"the blackout is empty: set {', '.join(WORDS[:-1])} or {WORDS[-1]}")
         unused = [word for word in ("refresh", "stale") if getattr(self, word) is not None and self.ical is None]
         if unused:
-            raise LocatedError([(unused[0], f"{unused[0]} requires ical", "add `ical`, or remove this key")])
+            raise LocatedError([(unused[0], f"`{unused[0]}` requires `ical`", "add `ical`, or remove this key")])
         if self.ical is not None and self.ages[1] <= self.ages[0]:
             message = "the cached calendar would expire before its next refresh"
             raise LocatedError([("stale", message, "make `stale` longer than `refresh`")])

@@ -52,7 +52,7 @@ class GameDayObjects(Section):
         default=timedelta(hours=4),
         ge=timedelta(minutes=1),
         le=timedelta(days=1),
-        description="Maximum duration of a game day, including waits.",
+        description="Maximum duration of a game day, including time spent waiting.",
     )
 
     def keyed_probes(self) -> dict[str, NamedProbe]:

@@ -119,7 +119,7 @@ class JudgeMetric(Section):
             if self.query is None:
                 yield "query", "the query is missing", 'use a query such as max(latency_seconds{pod=~"$members"})'
             elif counter := raw_counter(self.query.text):
-                why = f"{counter} is a counter, so a pod restart would reset it to 0 and look like an improvement"
+                why = f"{counter} is a counter: it resets to 0 when a pod restarts, which looks like an improvement"
                 yield "query", why, f"compare its rate instead: rate({counter}{{...}}[1m])"
             for key in sorted({"cloudwatch_metric", "dimensions", "statistic"} & self.model_fields_set):
                 yield key, f"{key} applies only to `cloudwatch`", "remove it"
@@ -127,7 +127,7 @@ class JudgeMetric(Section):
         if self.query is not None:
             yield "query", "CloudWatch does not support PromQL", "use cloudwatch_metric and dimensions"
         elif not self.cloudwatch_metric:
-            yield "cloudwatch_metric", "the metric is missing", "use a value such as AWS/EC2/CPUUtilization"
+            yield "cloudwatch_metric", "a metric name is required", "use a value such as AWS/EC2/CPUUtilization"
         elif not any(MEMBERS in value for value in self.dimensions.values()):
             yield (
                 "dimensions",

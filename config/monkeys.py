@@ -115,7 +115,7 @@ class EachGroup(Section):
                 )
             )
         if monkey.schedule.manual:
-            why = "`each_group` cannot be combined with manual runs"
+            why = "`each_group` cannot be used with a manual schedule"
             wrong.append(
                 (
                     "schedule.manual",
@@ -248,7 +248,7 @@ HINTS = {
         ),
         "toxiproxy": ("selecting by owner kind is supported only on Kubernetes", "use `names` to select proxies"),
     },
-    "kinds": {"toxiproxy": ("proxies are the only kind of target on toxiproxy", "remove `kinds`")},
+    "kinds": {"toxiproxy": ("cannot select by kind: all toxiproxy targets are proxies", "remove `kinds`")},
     "min_age": {"toxiproxy": ("toxiproxy does not report the age of a proxy", "remove `min_age`")},
     "nodes": {
         "aws": ("`nodes` is supported only on Kubernetes", "on AWS, use `names` or `labels` to select instances"),
@@ -317,7 +317,7 @@ class Select(Section):
     min_age: Duration = Field(
         default=timedelta(0),
         le=timedelta(days=MAX_DAYS),
-        description="Minimum age of a target for this monkey. Not supported on toxiproxy.",
+        description="Select only targets that are at least this old. Not supported on toxiproxy.",
     )
     nodes: Annotated[KubernetesPatterns, Some] = Field(
         default=(), description="Names of nodes. A pod matches if it runs on one of these nodes. Kubernetes only."

@@ -110,7 +110,7 @@ class NoticeSection(Section):
         default={},
         alias="with",
         shown=sorted,
-        description="Parameters of the notifier. Their values are redacted in all output.",
+        description="Parameters to pass to the notifier. Their values are redacted in all output.",
     )
 
     @field_validator("on")

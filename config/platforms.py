@@ -41,7 +41,7 @@ class ProxyPods(Section):
         default=(),
         description="Image pull Secrets for all pods that faults create. Each must exist in the target's namespace.",
     )
-    hosts: Patterns = Field(default=(), description="External hosts that `dependency-latency` may affect.")
+    hosts: Patterns = Field(default=(), description="External hosts that `dependency-latency` is allowed to affect.")
 
     @field_validator("sidecar", "toxiproxy")
     @classmethod
@@ -115,7 +115,9 @@ class Kubernetes(Section):
     annotations: Mapping[str, str] = Field(
         default={}, description="Annotations for every object that the agent or a fault creates."
     )
-    proxy_pods: ProxyPods = optional_section("The pods created by `service-latency` and `dependency-latency`.")
+    proxy_pods: ProxyPods = optional_section(
+        "Settings for the proxy pods created by the `service-latency` and `dependency-latency` faults."
+    )
 
     @field_validator("server")
     @classmethod
@@ -166,7 +168,8 @@ class Aws(Section):
         description="Allowed account IDs, as quoted 12-digit strings. Required unless this is a dry run.",
     )
     role: str = Field(
-        default="", description="Role to assume: `arn:aws:iam::{account}:role/NAME`. Required with multiple accounts."
+        default="",
+        description="Role to assume: `arn:aws:iam::{account}:role/NAME`. Required if you list more than one account.",
     )
     external_id: SecretStr = Field(default=SecretStr(""), description="External ID for assuming `role`.")
     scheduler_role: str = Field(

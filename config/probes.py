@@ -161,7 +161,7 @@ class ProbeSection(Section):
         default=(), description="CloudWatch alarm names, or prefixes followed by `*`."
     )
     regions: Annotated[Regions, Some] = Field(
-        default=("*",), description="The alarms' regions, as `REGION` or `ACCOUNT/REGION`."
+        default=("*",), description="Regions to check for alarms, as `REGION` or `ACCOUNT/REGION`."
     )
     insufficient_data: bool = Field(default=False, description="Treat an alarm with insufficient data as healthy.")
     http: Url | None = Field(default=None, shown=shown, description="URL to check with an HTTP request.")

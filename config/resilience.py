@@ -47,7 +47,7 @@ class ResilienceSection(Section):
         default=_DEFAULT.reconnect,
         ge=5 * _SECOND,
         le=timedelta(minutes=30),
-        description="How long requests may continue to fail after a dependency becomes available again.",
+        description="How long requests are allowed to keep failing after a dependency becomes available again.",
     )
     external_hosts: Patterns = Field(
         default=(), description="Hosts outside the cluster that may be included in dependency tests."

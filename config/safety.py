@@ -227,7 +227,7 @@ class Safety(Section):
     )
     protected: Annotated[KubernetesPatterns, AfterValidator(_check_protected)] = Field(
         default=("kube-system", "kube-public", "kube-node-lease"),
-        description="Namespaces in which no fault is injected.",
+        description="Namespaces in which faults are never injected.",
     )
     protect_webhooks: bool = Field(
         default=True,

@@ -167,7 +167,7 @@ class MonkeyEntry(Section):
     on: Literal["kubernetes", "aws", "toxiproxy"] = Field(
         examples=["kubernetes"], description="Platform of the monkey's targets."
     )
-    select: Select = optional_section("Targets to consider. Defaults to all targets on the platform.")
+    select: Select = optional_section("Targets that the monkey chooses from. Defaults to all targets on the platform.")
     schedule: Schedule = Field(examples=["{every: 2h}"], description="When the monkey runs.")
     hold: Duration = Field(
         default=timedelta(minutes=5),
@@ -191,7 +191,7 @@ class MonkeyEntry(Section):
         ge=SHORTEST_ANNOUNCEMENT,
         le=LONGEST_AHEAD,
         examples=["15m"],
-        description="How far in advance to announce each run to workload owners. Kubernetes only.",
+        description="How far in advance to notify workload owners of each run. Kubernetes only.",
     )
     each_group: EachGroup | None = Field(
         default=None, description="How often to inject a fault into each workload or Auto Scaling group."
@@ -219,7 +219,7 @@ class MonkeyEntry(Section):
         ),
     )
     with_: Mapping[str, Any] = Field(
-        default={}, alias="with", description="Parameters of the monkey, such as `fault` and `mode`."
+        default={}, alias="with", description="Parameters to pass to the monkey, such as `fault` and `mode`."
     )
 
     @field_validator("stages", "segment", "approval", "announce", "each_group", "judge", mode="before")
@@ -353,7 +353,7 @@ class Settings(Section):
         "Use a file or ConfigMap to halt all faults, as an alternative to `simian halt`."
     )
     leader: LeaderSection = optional_section("Leader election.")
-    observe: Observe = optional_section("The agent's metrics and health endpoint.")
+    observe: Observe = optional_section("Observability settings, such as the agent's metrics and health endpoints.")
     notices: tuple[NoticeSection, ...] = Field(default=(), description="Notifications.")
     watchdog: WatchdogSection = optional_section("Where the watchdog stores the data that it needs to revert faults.")
     monkeys: tuple[MonkeyEntry, ...] = Field(

@@ -53,7 +53,7 @@ class SteadyStateSection(ProbeSection):
             "and `max`."
         ),
     )
-    dimensions: Mapping[str, str] = Field(default={}, description="All dimensions of the CloudWatch metric.")
+    dimensions: Mapping[str, str] = Field(default={}, description="Dimensions of the CloudWatch metric. List them all.")
     statistic: str = Field(
         default="Average", pattern=r"^\S.*$", description="Per-minute statistic to use, such as `Sum` or `p99`."
     )

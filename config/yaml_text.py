@@ -67,7 +67,7 @@ _COLON = "write keys and values as KEY: VALUE, with a space after the colon"
 _FIXES = (
     (r"'\t'", "use spaces, not tabs"),
     ("'`'", "remove the Markdown code fence (```), or put the text in quotes"),
-    ("end of stream", "a quote is opened here and never closed"),
+    ("end of stream", "add the missing closing quote"),
     ("stream end", "check for an unclosed bracket, or an unquoted string that begins with !"),
     ("cannot start any token", _QUOTED),
     ("undefined alias", _QUOTED),
@@ -160,7 +160,7 @@ def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
     if opened and "expected ','" in problem:
         fix = f"add a comma, or close the bracket opened on line {opened.line + 1}"
     if any(map(_INVISIBLE.search, text.splitlines()[max(0, line - 2) : line])):
-        fix = "this line or the previous one contains an invisible character, so retype both"
+        fix = "this line or the previous one contains an invisible character; retype both lines"
     return _error(path, line, f"invalid YAML: {problem}", fix)
 
 

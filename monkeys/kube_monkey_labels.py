@@ -76,7 +76,7 @@ def _read_labels(target: Target) -> LabelledPace | str:
         return "cannot read the labels of the pod's workload or namespace"
     identifiers = list(_values(target, IDENTIFIER))
     if not identifiers:
-        return f"no label {IDENTIFIER} on the pod or its workload; add one"
+        return f"the label {IDENTIFIER} is missing; add it to the pod or its workload"
     first = identifiers[0]
     other = next((label for label in identifiers if label.value != first.value), None)
     if other:
@@ -109,7 +109,7 @@ def _on_same_object(mtbf: LabelValue | None, target: Target, key: str) -> LabelV
 @lru_cache(maxsize=4096)
 def _parse(mtbf: LabelValue | None, mode: LabelValue | None, value: LabelValue | None) -> LabelledPace | str:
     if mtbf is None:
-        return f"no label {MTBF} on the pod or its workload; add it with a value such as 2 (days), 4h or 20m"
+        return f"neither the pod nor its workload has the label {MTBF}; set it to a value such as 2 (days), 4h or 20m"
     match = _MTBF.fullmatch(mtbf.value)
     if match is None:
         return (

@@ -91,7 +91,7 @@ class BlackoutGuard(Value):
         try:
             any_covers(windows, now, self.zone)
         except CalendarError as error:
-            reason = f"cannot determine whether {local} is in a blackout: {error}"
+            reason = f"cannot determine whether {local} falls within a blackout: {error}"
             return Verdict(self.name, allowed=False, reason=reason, final=final, fix=UNREADABLE)
         listed = " and ".join(f"[{window}]{_chosen_by(window, chosen)}" for window in windows)
         return Verdict(self.name, allowed=True, reason=f"{local} is outside all blackout windows: {listed}")
@@ -114,7 +114,7 @@ class BlackoutGuard(Value):
 
     def _unknown_calendar(self, name: str, place: str) -> Verdict:
         known = ", ".join(sorted(self.calendars)) or "none"
-        reason = f"{CALENDAR}={maybe_quoted(name)} on {place} is not a configured calendar (available: {known})"
+        reason = f"{CALENDAR}={maybe_quoted(name)} on {place} refers to an unknown calendar (available: {known})"
         hint = suggest(name, self.calendars)
         fix = Fix("other", f"correct or remove the label {CALENDAR} on {place}{f': {hint}' if hint else ''}")
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)

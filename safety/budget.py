@@ -305,7 +305,7 @@ class BudgetCounter(Value):
             return self._count_share(name, percent, faults, where, len(scene.peers))
         health = (scene.group_health or {}).get(target.group)
         if health is None and not _stops_own_members(scene):
-            return self._result(name, f"not applicable: the fault stops no pods {where}", room=True)
+            return self._result(name, f"not applicable: the fault does not stop any pods {where}", room=True)
         if health is None or health.whole is None:
             return self._unknown_size(name, where)
         if not health.wanted:

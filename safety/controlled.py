@@ -8,7 +8,7 @@ from simian_army.core.model import Fix, Verdict
 from simian_army.core.protocols import Scene
 from simian_army.core.values import Value
 
-FIX = Fix("other", "manage the pod with a controller that will replace it, such as a Deployment")
+FIX = Fix("other", "use a controller, such as a Deployment, so that the pod is replaced automatically")
 NOT_A_POD = Verdict("controlled", allowed=True, reason="not applicable: the target is not a pod")
 REPLACED = Verdict("controlled", allowed=True, reason="a controller owns the pod and will replace it")
 BARE = Verdict("controlled", allowed=False, reason="no controller owns the pod, so nothing would replace it", fix=FIX)

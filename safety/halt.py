@@ -33,7 +33,7 @@ class HaltGuard(Value):
             fix = Fix("other", halt.ends)
             code, reason = Code.HALT_UNKNOWN, halt.reason
         else:
-            fix = Fix("other", f"once the problem that led to the halt is resolved, {halt.ends}")
+            fix = Fix("other", f"once the issue that caused the halt is resolved, {halt.ends}")
             place = f" in {halt.scope}" if halt.scope else ""
             code, reason = Code.HALTED, f"halted{place} by {halt.author} at {halt.at:%Y-%m-%d %H:%M} UTC: {halt.reason}"
         return Verdict(

@@ -248,7 +248,7 @@ def _decide_by_others(labels: Mapping[str, str], others: Mapping[str, ForeignLab
 
 
 def _explain_value(value: str) -> str:
-    return "" if value in {"enabled", "disabled"} else ", which is neither enabled nor disabled"
+    return "" if value in {"enabled", "disabled"} else ", which is neither `enabled` nor `disabled`"
 
 
 def _label_name(other: ForeignLabel) -> str:
@@ -384,7 +384,7 @@ def _consent_by_name(platform: str, name: str, patterns: tuple[str, ...], *, own
         return Verdict(GUARD, allowed=False, reason=f"{name} is excluded by the pattern {excluding} in {key}", fix=fix)
     matching = next((pattern for pattern in patterns if pattern[:1] != "!" and fnmatchcase(name, pattern)), "")
     if matching and own and name not in patterns:
-        reason = f"the pattern {matching} in {key} is not enough: this fault requires {name} to be listed by name"
+        reason = f"this fault requires {name} to be listed by name in {key}, not just matched by {matching}"
         return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
     if matching:
         return Verdict(GUARD, allowed=True, reason=f"{name} matches {matching} in {key}")

@@ -53,7 +53,7 @@ class PoliciesGuard(Value):
             return Verdict(self.name, allowed=False, reason=f"policy reports cannot be read: {error}", fix=UNREADABLE)
         broken = [_describe(violation) for violation in _about(harmed, list(found))]
         if not broken:
-            reason = "no violations are reported for the policies in safety.policies"
+            reason = "no violations are reported for the policies listed in safety.policies"
             return Verdict(self.name, allowed=True, reason=reason)
         return Verdict(self.name, allowed=False, reason=join_first(broken, LISTED, "; "), fix=FIX)
 

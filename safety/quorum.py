@@ -38,7 +38,7 @@ class Refusal(Value):
     code: Code = Code.DENIED
 
 
-SPARED = Fix("setting", "choose another target: safety.quorum.spare protects this one", "safety.quorum.spare")
+SPARED = Fix("setting", "choose a target that is not protected by safety.quorum.spare", "safety.quorum.spare")
 KEEPS_ALL = Fix(
     "setting",
     "set safety.quorum.keep below 100%; otherwise no replica can ever be stopped",

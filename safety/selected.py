@@ -92,7 +92,7 @@ def _exclusion(queries: SelectQueries, target: Target, now: datetime) -> str:
 def _namespace_exclusion(query: str, target: Target) -> str:
     level = next((level for level in reversed(target.levels) if level.kind == NAMESPACE), None)
     if level is None:
-        return f"the target is not namespaced, but select.namespace_labels is {query}"
+        return f"the target is not namespaced, so it cannot match select.namespace_labels ({query})"
     if level.labels is None:
         return f"cannot check select.namespace_labels ({query}): the labels of namespace {level.name} cannot be read"
     if found := _mismatch(query, level.labels):

@@ -22,7 +22,7 @@ LISTED = 10
 TEMPLATE = "PodTemplate"
 """The ``kind`` value of the ``Target.levels`` entry that holds a workload's pod labels."""
 
-CHOOSE_ANOTHER = Fix("other", "choose another target: if this one is down, the API server may reject every change")
+CHOOSE_ANOTHER = Fix("other", "choose another target: a fault on this one could make the API server reject all writes")
 UNREADABLE = Fix("other", "make sure that the agent can look up the Services behind webhooks and aggregated APIs")
 
 

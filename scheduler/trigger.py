@@ -168,7 +168,7 @@ class MonkeyTrigger(Struct):
             is_late = delay > MAX_DELAY
             self._plan_next(monkey, from_now=is_late)
         if is_late:
-            reason = f"the scheduled time was missed by {delay.total_seconds():.0f} s, so the run was skipped"
+            reason = f"the run was skipped because it would have started {delay.total_seconds():.0f} s late"
             self.callbacks.missed(monkey, fire_time, reason)
             return
         with self._lock:

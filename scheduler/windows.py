@@ -132,7 +132,7 @@ class DateRange(Value):
         try:
             dates = cls(_parse_dates(ends[0])[0], _parse_dates(ends[-1])[1])
         except (ValueError, OverflowError) as error:
-            hint = "; a date without a year belongs in `days`" if re.match(r"\d\d-\d\d\b", ends[0]) else ""
+            hint = "; for a date without a year, use `days`" if re.match(r"\d\d-\d\d\b", ends[0]) else ""
             raise ValueError(
                 f"{quoted(text)} is not a valid date or date range: "
                 f"use a value such as 2026-12-24 or 2026-12-20..2027-01-06{hint}"

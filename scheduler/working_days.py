@@ -85,7 +85,7 @@ class WorkingDays(Value):
         count = int(match[1])
         if not 1 <= count <= MAX_WORKING_DAYS:
             raise ValueError(
-                f"{quoted(text)} is not between 1 and {MAX_WORKING_DAYS} working days; use 0s for no cooldown"
+                f"{quoted(text)} is out of range: use 1 to {MAX_WORKING_DAYS} working days, or 0s for no cooldown"
             )
         return cls(count)
 

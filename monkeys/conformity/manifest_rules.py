@@ -27,7 +27,7 @@ def check_replicas(target: Target) -> Problem | None:
     advice = more_pods(target, 2)
     if autoscalers_of(target.facts):
         return Problem(
-            f"the autoscaler may scale down to one pod, at which point any fault causes an outage; {advice.detail}",
+            f"the autoscaler can scale down to one pod, and any fault would then cause an outage; {advice.detail}",
             advice.remedy,
         )
     return Problem(

@@ -68,7 +68,7 @@ class WebPageProbe(Value):
             words = f"{self.where}: {answer}; expected {self._expected()}"
             return Response(fine=False, detail=words, took=took, is_throttled=response.status == TOO_MANY_REQUESTS)
         if self.contains and self.contains not in response.body.decode(errors="replace"):
-            words = f"{self.where}: the {response.status} response does not contain {self.contains!r}"
+            words = f"{self.where}: the response body (HTTP {response.status}) does not contain {self.contains!r}"
             return Response(fine=False, detail=words, took=took)
         if self.within is None:
             return Response(fine=True, detail=f"{self.where}: returned {response.status}", took=took)

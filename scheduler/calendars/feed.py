@@ -253,7 +253,7 @@ def _digest(text: bytes) -> str:
 LIMIT = 1 << 20
 """The maximum size of a calendar, in bytes."""
 
-_TOO_LARGE = f"the calendar is larger than {LIMIT // 1024} KiB: publish only the blackout events"
+_TOO_LARGE = f"the calendar is larger than {LIMIT // 1024} KiB: use one that contains only blackout events"
 
 
 def fetcher(ical: str, folder: Path, timeout: float) -> Callable[[], bytes]:

@@ -98,7 +98,7 @@ def check_targets(monkeys: Monkeys, plan: GameDayPlan, first: int = 1) -> None:
         except UsageError as error:
             why = simian("why {}", step.target)
             errors[number] = (
-                f"{error} (`{why}` shows whether monkey {step.monkey} selects this target)"
+                f"{error} (run `{why}` to see whether monkey {step.monkey} selects this target)"
                 if step.monkey
                 else str(error)
             )

@@ -39,7 +39,7 @@ def events_of(context: Context, run: str) -> list[AuditEvent]:
         return events
     known = [event.run for phase in (Phase.FIRED, Phase.GAMEDAY) for event in context.ledger.query(phase=phase)]
     hint = suggest(run, dict.fromkeys(known)) or f"`{simian('audit')}` lists all runs"
-    raise UsageError(f"the ledger has no run {run}; {hint}")
+    raise UsageError(f"run {run} was not found in the ledger; {hint}")
 
 
 def report_for_file(context: Context, events: Sequence[AuditEvent], file: Path, more: Json | None = None) -> str:

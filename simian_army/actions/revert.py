@@ -76,7 +76,7 @@ def revert_faults(context: Context, run: str, reason: str, *, by_agent: bool) ->
 def nothing_held(run: str) -> NothingHeld:
     """Return the error for a run that has nothing to revert."""
     return NothingHeld(
-        f"run {run} has no active fault; `{simian('status')}` lists active faults and `{simian('audit')}` lists runs"
+        f"run {run} has no active fault; see `{simian('status')}` for active faults or `{simian('audit')}` for all runs"
     )
 
 

@@ -125,7 +125,7 @@ class Announcer(Struct):
                 (name, at),
                 f"the notification was due {span(length)} before the run, but no agent was available to send it",
             )
-            self._drop(run, f"the targets' owners could not be notified in time: {reason}")
+            self._drop(run, f"the owners of the targets could not be notified in time: {reason}")
             return True
         try:
             forecast = self._forecast(name, at)

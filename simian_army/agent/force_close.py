@@ -73,7 +73,7 @@ class ForceClose(Value):
         platform = self.platforms.get(fault.target.platform)
         if kind is None or platform is None:
             yield (
-                f"fault kind {fault.kind} or platform {fault.target.platform} is not available: "
+                f"either the {fault.kind} fault or the {fault.target.platform} platform is unavailable: "
                 "check the target manually"
             )
             return
@@ -99,7 +99,7 @@ def leftovers(kind: FaultKind, platform: Platform, fault: Fault, run: str) -> It
         obj = cast("ObjectGetter", platform).get(fault.target)
         if obj is None:
             check_origin(platform, fault)
-            yield f"{fault.target} no longer exists, so no changes remain"
+            yield f"{fault.target} no longer exists, so there is nothing to clean up"
             return
         effect = kind.observe(fault)
     except SimianError as error:

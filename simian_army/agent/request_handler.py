@@ -195,6 +195,4 @@ def answering_requests(handler: RequestHandler, leader_since: datetime) -> Itera
 
 
 def _refuse_run(_request: AuditEvent) -> None:
-    raise Refused(
-        "the leader lease is held by another simian command, not an agent: try again when that command has finished"
-    )
+    raise Refused("another simian command holds the leader lease: try again when that command has finished")

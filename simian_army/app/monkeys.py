@@ -170,7 +170,7 @@ def pacing_of(loaded: LoadedConfig, monkeys: Monkeys) -> Pacing:
         problem = pacing.find_conflict(section.name, entry.pace)
         hint = "increase the mean interval between faults, or schedule the monkey more often"
         if entry.group_pace(()) is not None:
-            problem = "conflicts with `with.labels`, which lets each target set its own frequency"
+            problem = "conflicts with `with.labels`, which lets each target set its own fault frequency"
             hint = "remove `each_group` or `with.labels`"
         if problem:
             mistakes.append(loaded.mistake(f"monkeys[{number}].each_group", problem, hint))

@@ -61,7 +61,7 @@ class LedgerlessContext(Value):
         fault, why = reverted.orphan.fault, Reason(Code.REQUESTED, reason)
         self.tell(reverted.orphan.run, fault, reverted.orphan.mark.deadline, why)
         if self.spool is None:
-            return "the revert was not recorded: `ledger` is not a valid ledger URL"
+            return "the revert was not recorded: the `ledger` setting is not a valid database URL"
         data = EndData(why=why, detail=reverted.proof.detail, fault=fault.kind, is_late=True)
         event = self.event_factory.create(Phase.REVERTED, reverted.orphan.run, fault.target, data)
         try:

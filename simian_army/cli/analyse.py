@@ -31,13 +31,13 @@ INTERRUPTED = 130  # the exit code of Ctrl-C
 
 def analyse(
     run: Annotated[
-        str, typer.Argument(help="The ID of the failed run; `simian status` lists the runs that need an analysis.")
+        str, typer.Argument(help="The ID of the failed run. Use `simian status` to list runs awaiting analysis.")
     ] = "",
     *,
     file: Annotated[
         Path | None, typer.Option("--file", metavar="YAML", help="Read the analysis from a file instead of prompting.")
     ] = None,
-    template: Annotated[bool, typer.Option("--template", help="Print a template for --file.")] = False,
+    template: Annotated[bool, typer.Option("--template", help="Print a YAML template to use with --file.")] = False,
     done: Annotated[
         list[int] | None,
         typer.Option("--done", metavar="NUMBER", help="Mark the remedy with this number as done. Repeatable."),
@@ -125,8 +125,8 @@ def _find_run(context: Context, run: str, stopped: Sequence[Attempt]) -> Run:
     if event:
         return Run(run, event.entry, event.at, "")
     runs = dict.fromkeys([*waiting, *(event.run for event in context.ledger.query(phase=Phase.FIRED))])
-    hint = suggest(run, runs) or f"`{simian('status')}` lists blocked workloads; `{simian('audit')}` lists all runs"
-    raise UsageError(f"the ledger has no run {run}; {hint}")
+    hint = suggest(run, runs) or f"see `{simian('status')}` for blocked workloads or `{simian('audit')}` for all runs"
+    raise UsageError(f"run {run} was not found in the ledger; {hint}")
 
 
 def _read_file(file: Path, run: str) -> list[dict[str, str]]:

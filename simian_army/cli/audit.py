@@ -181,7 +181,7 @@ def print_events(
         output.say("no events match" if any((*filters.values(), target, namespace, since)) else "no events yet")
         known = [monkey.name for monkey in loaded.settings.monkeys]
         if filters["entry"] and filters["entry"] not in known:
-            output.say(f"no monkey is named {filters['entry']}; {suggest_or_list(filters['entry'], known)}")
+            output.say(f"there is no monkey named {filters['entry']}; {suggest_or_list(filters['entry'], known)}")
         return
     output.table(("seq", "at (UTC)", "phase", "run", "monkey", "what"), map(_row, events[-(last or SHOWN) :]))
     if last is None and len(events) > SHOWN:

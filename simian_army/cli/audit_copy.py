@@ -38,7 +38,7 @@ def copy(
         old, new = earlier.ledger, context.ledger
         count = old.last_seq()
         if not count:
-            raise UsageError(f"{old.database.label} has no events to copy: check that --from is the old ledger")
+            raise UsageError(f"{old.database.label} has no events to copy: check that --from points to the old ledger")
         is_there = new.has_row(old.head())
         with nullcontext() if is_there else keep_agents_out(context, earlier):
             if not is_there:

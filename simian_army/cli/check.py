@@ -57,7 +57,7 @@ def check(
     if granted:
         output.say(f"  ok       {output.count(granted, 'permission')} granted (--all lists them)", "green")
     if not as_json:
-        fine = f"no problems found; `{simian('plan')}` shows upcoming runs"
+        fine = f"no problems found; use `{simian('plan')}` to see upcoming runs"
         result = f"{output.count(problems, 'problem')} found" if problems else fine
         output.say(f"{output.count(asked, 'question')}, {result}" if asked else result, "bold")
     return 1 if problems else 0

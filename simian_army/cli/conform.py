@@ -81,17 +81,17 @@ def conform(
     files: Annotated[
         list[str] | None,
         typer.Option(
-            "-f", "--filename", metavar="PATH", help="Check manifests in this file or folder; use - for stdin."
+            "-f", "--filename", metavar="PATH", help="Check manifests in this file or directory; use - for stdin."
         ),
     ] = None,
     fail_on: Annotated[
-        Severity | None, typer.Option("--fail-on", help="Exit with code 1 if any finding has at least this severity.")
+        Severity | None, typer.Option("--fail-on", help="Exit with code 1 on findings of this severity or higher.")
     ] = None,
     form: Annotated[
         Form | None,
         typer.Option(
             "--format",
-            help="The output format. By default, it is inferred from --output, falling back to a table.",
+            help="The output format. Default: inferred from the --output file extension, otherwise a table.",
         ),
     ] = None,
     file: Annotated[

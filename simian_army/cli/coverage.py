@@ -132,7 +132,7 @@ def _expect_agents_ledger(context: Context) -> None:
     with suppress(Forbidden):
         if agent := agent_with_other_ledger(context):
             advice = "Run this command in the agent's pod, or share a PostgreSQL ledger with the agent"
-            raise LedgerError(f"the agent {agent} in the cluster uses a different ledger. {advice}")
+            raise LedgerError(f"the in-cluster agent {agent} uses a different ledger. {advice}")
 
 
 def check_filters(fleets: Sequence[Coverage], owner: str | None, namespace: str | None) -> None:
@@ -175,7 +175,9 @@ def exit_code(found: Coverage, fail_under: float | None) -> int:
     if fail_under is None:
         return 0
     if found.percent < fail_under:
-        output.print_error(f"coverage of opted-in workloads is {found.percent:.4g}%, below --fail-under {fail_under:g}")
+        output.print_error(
+            f"coverage of opted-in workloads is {found.percent:.4g}%, below the required {fail_under:g}% (--fail-under)"
+        )
         return EXIT_CODES["failed"]
     if found.gaps:
         output.print_error(f"coverage is inconclusive: could not read {found.gaps[0]}")

@@ -88,8 +88,8 @@ def _find_day(context: Context, day_id: str) -> str:
         raise UsageError(f"the ledger has no game day {day_id!r}{others}")
     meant = [found.day for found in days if found.is_running is not False] or [found.day for found in days[-1:]]
     if not meant:
-        raise Refused(f"no game day is running; `{simian('gameday FILE')}` starts one")
+        raise Refused(f"no game day is running; start one with `{simian('gameday FILE')}`")
     if len(meant) > 1:
         names = ", ".join(f"{each.id} ({each.name})" for each in meant)
-        raise UsageError(f"{len(meant)} game days are running; add one of these IDs to the command: {names}")
+        raise UsageError(f"{len(meant)} game days are running; specify one of these IDs: {names}")
     return meant[0].id

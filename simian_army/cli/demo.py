@@ -213,5 +213,5 @@ def _print_next_steps(config: Path) -> None:
     output.say("\nNext, view this demo's audit log, or create a configuration for your cluster:", "bold")
     output.command(f"simian audit -c {quote(str(config))}", 3)
     output.command("simian init", 3)
-    output.say("Or practise first in a simulated cluster that runs until you press Ctrl-C:", "bold")
+    output.say("To practise first, start a simulated cluster (press Ctrl-C to stop it):", "bold")
     output.command("simian sandbox", 3)

@@ -28,7 +28,7 @@ platforms:
   kubernetes:
     context: my-context        # as in `kubectl config get-contexts`, or in-cluster
     # cluster_uid: ...         # required when dry_run is false; `simian check` prints it
-    namespaces: ["*"]          # patterns; a leading ! excludes
+    namespaces: ["*"]          # names or patterns; prefix one with ! to exclude it
   # aws: {regions: [eu-west-1], accounts: ["123456789012"]}    # instances opt in with a tag
   # toxiproxy: {endpoints: ["http://127.0.0.1:8474"], opt_in: [shop-*]}
 safety:

@@ -103,7 +103,7 @@ def judge(
         typer.Option(
             "--missing",
             metavar="[NAME=]0",
-            help="The value for missing samples, such as 0 for an error counter with no data yet. Repeatable.",
+            help="The value to use for missing samples, such as 0 for an error counter with no data yet. Repeatable.",
         ),
     ] = None,
     fatal: Annotated[
@@ -237,7 +237,7 @@ def _check_report(report: Path | None, used: Sequence[Path]) -> None:
     if any(os.path.realpath(report) == os.path.realpath(file) for file in used):
         raise UsageError(f"--report: {report} is also an input file and would be overwritten: choose another file")
     if not report.parent.is_dir():
-        raise UsageError(f"--report: the folder {report.parent} does not exist: create it first")
+        raise UsageError(f"--report: the directory {report.parent} does not exist; create it first")
 
 
 def _open_history(file: Path | None, naming: Naming, *, kayenta: bool) -> HistoryStore | None:
@@ -255,7 +255,7 @@ def _open_history(file: Path | None, naming: Naming, *, kayenta: bool) -> Histor
 def _buckets(last: str, every: str, delay: float = 0.0) -> Buckets:
     total, length = _seconds("--last", last), _seconds("--every", every)
     if not 2 * length <= total <= MOST_SAMPLES * length:
-        raise UsageError(f"--last {last} --every {every} gives {total / length:.0f} samples; expected 2 to 11,000")
+        raise UsageError(f"--last {last} with --every {every} gives {total / length:.0f} samples; expected 2 to 11,000")
     return Buckets.until(SystemClock().now().timestamp() - delay, length, int(total // length))
 
 
@@ -300,7 +300,7 @@ def _by_metric(option: str, texts: Sequence[str], measured: Measured, parse: Cal
         if name and name not in known:
             raise UsageError(f"{option}: there is no metric {name!r}; {suggest_or_list(name, known)}")
         if name in found:
-            raise UsageError(f"{option} is given twice for {name or 'all metrics'}: remove one")
+            raise UsageError(f"{option} is specified twice for {name or 'all metrics'}: remove one")
         try:
             found[name] = parse(value)
         except ValueError as error:

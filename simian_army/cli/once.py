@@ -74,7 +74,7 @@ def once(
     """
     only = _value("--target", target)
     if namespace and not only:
-        raise UsageError("--namespace needs --target NAME; without a target, the monkey selects targets as configured")
+        raise UsageError("--namespace requires --target NAME; omit both to let the monkey select its targets")
     options = RunOptions(
         monkey,
         in_namespace(only, namespace),

@@ -168,7 +168,7 @@ def _print(upcoming: UpcomingRuns) -> None:
             if len(upcoming.runs) >= FIRES
             else f"planning took longer than {LONGEST_SEARCH:g} s"
         )
-        output.say(f"only the first {len(upcoming.runs)} runs were planned, up to {until}: {why}", "red")
+        output.say(f"the plan covers only the first {len(upcoming.runs)} runs (until {until}) because {why}", "red")
     if upcoming.frequencies:
         _print_frequencies(upcoming)
 
@@ -182,7 +182,7 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
     runs = upcoming.of(monkey)
     length = span(upcoming.until - upcoming.start)
     if monkey in upcoming.after_rollouts:
-        output.say(f"{monkey}: triggered by rollouts, so its runs cannot be predicted", "bold")
+        output.say(f"{monkey}: runs are triggered by rollouts, so they cannot be predicted", "bold")
         output.say(
             f"  this monkey selects {upcoming.monkeys[monkey]}; "
             f"`{simian('why TARGET')}` shows whether a fault is currently allowed"

@@ -76,7 +76,7 @@ def _print_list(plugins: list[Plugin]) -> None:
             output.say(f"{kind}s", "bold")
         for plugin in named:
             output.say(f"  {plugin.name:<{column - 2}}{_about(plugin)}", "red" if plugin.error else "", hang=column)
-    output.say("`simian plugins NAME` shows a plug-in's parameters.")
+    output.say("Run `simian plugins NAME` to see a plug-in's parameters.")
 
 
 def _about(plugin: Plugin) -> str:

@@ -58,7 +58,7 @@ def ready(
     allow_new: Annotated[
         bool,
         typer.Option(
-            "--allow-new", help="Accept workloads that are not in the ledger yet, for example on a first release."
+            "--allow-new", help="Accept workloads that are not in the ledger yet, such as newly created ones."
         ),
     ] = False,
     config: ConfigFile = DEFAULT_CONFIG,

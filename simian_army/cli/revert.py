@@ -51,7 +51,7 @@ class _Options(Value):
 
 def revert(
     run: Annotated[
-        str, typer.Argument(help="The ID of a run; `simian status` lists the runs with active faults.")
+        str, typer.Argument(help="The ID of the run to revert. Use `simian status` to list runs with active faults.")
     ] = "",
     *,
     every: Annotated[bool, typer.Option("--all", help="Revert the faults of all runs.")] = False,
@@ -59,8 +59,8 @@ def revert(
         bool,
         typer.Option(
             "--force",
-            help="Record the run's stuck faults as ended without reverting them, and print the changes left in place. "
-            "If no faults are stuck, do this for all of the run's active faults instead. Requires --reason.",
+            help="Record the run's faults as ended without reverting them, and print the changes left in place. "
+            "If any faults are stuck (their revert keeps failing), only those are ended. Requires --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,

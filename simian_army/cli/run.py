@@ -47,7 +47,8 @@ def run(*, config: ConfigFile = DEFAULT_CONFIG, dry_run: DryRun = False) -> int:
     agent = AgentProcess(read_config(config), dry_run)
     agent.work()
     if agent.left:
-        note(f"{count(agent.left, 'fault')} not reverted: the agent will retry on restart; see `{simian('status')}`")
+        faults = count(agent.left, "fault")
+        note(f"could not revert {faults}; the agent will retry when it restarts (see `{simian('status')}`)")
     return 1 if agent.left else 0
 
 
@@ -171,7 +172,7 @@ def _answering(app: App) -> Iterator[None]:
 
 def _describe(app: App) -> None:
     live = "faults will be injected" if app.entries else "live mode, but no monkeys are configured"
-    mode = "dry run, nothing will be changed" if app.engine.context.dry_run else live
+    mode = "dry run (nothing will be changed)" if app.engine.context.dry_run else live
     note(f"fleet {app.context.loaded.settings.fleet}, {count(len(app.entries), 'monkey')}: {mode}")
     if runs := next_runs(app.context):
         note(f"next run: {next_run_text(runs, app.context.clock.now(), app.context.zone)}")

@@ -228,7 +228,7 @@ def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
     if agent.config is None:
         return "cannot determine whether the agent is in dry-run mode"
     if agent.config.dry_run:
-        return "dry run: nothing is changed"
+        return "dry run: no changes are made"
     may_inject = has_monkeys or agent.config.by_command or "monkeys" in agent.config.different
     return "live: faults are real" if may_inject else "live mode, but no monkeys are configured"
 

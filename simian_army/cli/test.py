@@ -85,7 +85,7 @@ def test(
     means that a weakness was found, and 3 means that nothing could be tested.
     """
     if not workload.strip():
-        raise UsageError("the workload name is empty; specify one as NAMESPACE/NAME")
+        raise UsageError("the workload name is empty; use the format NAMESPACE/NAME")
     tests = [DEPENDENCY if each is Only.DEPENDENCIES else str(each) for each in only or ()]
     given = {
         "only": tests,

@@ -229,7 +229,7 @@ class _Printer(Value):
             output.say(f"{answer.entry}: does not select this target; it selects {selected}", "bold")
             kinds = {selector.kind for selector in answer.selectors}
             if target.kind in kinds:
-                output.say(f"  To include this target, edit `select` for the monkey {answer.entry}.", "yellow")
+                output.say(f"  To include this target, edit the `select` section of monkey {answer.entry}.", "yellow")
             elif "node" in kinds and target.platform == "kubernetes":
                 output.say("  This target's pods can still be affected by a fault on their node.", "yellow")
         elif not answer.fault:

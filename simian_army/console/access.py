@@ -60,7 +60,7 @@ def _refusal(method: str, headers: Headers) -> str:
         return "" if headers.get("origin") == f"http://{host}" else "cross-origin requests cannot make changes"
     is_foreign = headers.get("sec-fetch-site") in ("cross-site", "same-site")
     if is_foreign and headers.get("sec-fetch-dest") != "document":
-        return "other sites may link to the console, but not load it as an embedded resource"
+        return "other sites can link to the console, but are not allowed to embed it"
     return ""
 
 

@@ -156,7 +156,7 @@ def _harm_left(context: Context) -> Iterator[str]:
             fault = read_record(context.ledger.query(run=attempt.run)).faults.get(attempt.target)
             if fault and has_lasting_harm(fault):
                 about = f"{fault.kind} on {fault.name} (run {attempt.run})"
-                yield f"{about} may have caused lasting damage, and no recovery has been recorded since"
+                yield f"{about} may have caused lasting damage, and no recovery has been recorded yet"
 
 
 def _until(context: Context, runs: Sequence[OpenRun]) -> str:

@@ -76,7 +76,7 @@ def ask_guards(guards: Sequence[Guard], scene: Scene) -> tuple[Verdict, ...]:
 def ask_guard(guard: Guard, scene: Scene) -> Verdict:
     """Return a guard's verdict. If the guard raises an exception or returns an invalid value, return a denial."""
     if scene.fault.kind == TEST_POD and GuardOptions.of(guard).faults_only:
-        return Verdict(guard.name, allowed=True, reason="not applicable: a resilience test does not harm existing pods")
+        return Verdict(guard.name, allowed=True, reason="not applicable: resilience tests do not disrupt existing pods")
     try:
         verdict = guard(scene)
     except Exception as error:  # noqa: BLE001 - a guard may raise anything, which denies the fault

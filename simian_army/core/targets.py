@@ -305,7 +305,7 @@ def _suggest(name: str, found: Sequence[Target], scopes: set[str], finder: str) 
     if not found:
         return f"{finder} found no targets; run `{simian('plan')}` to see what each monkey selects"
     kinds = ", ".join(sorted({plural(target.kind) for target in found}))
-    return f"{finder} found {counted(len(found), 'target')} ({kinds}), but nothing with a similar name"
+    return f"{finder} found {counted(len(found), 'target')} ({kinds}), but none with a similar name"
 
 
 WORKLOADS = "workloads"

@@ -149,7 +149,7 @@ def _interventions(day: GameDayProgress) -> list[str]:
     found = [f"{day.by} started at step {day.first}"] if day.first > 1 else []
     for number, step in sorted(day.steps.items()):
         if any(each.state == HALTED for each in step.tries):
-            found.append(f"a halt interrupted step {number}")
+            found.append(f"step {number} was interrupted by a halt")
         repeaters, skippers = (day.who_ordered(order, number) for order in (REPEAT, SKIP))
         if repeaters:
             has_result = sum(each.state == DONE for each in step.tries) > 1

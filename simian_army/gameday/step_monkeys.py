@@ -31,7 +31,7 @@ def entry_for_step(monkeys: Monkeys, step: Step) -> ConfiguredMonkey:
     if step.fault:
         return _monkey_for_fault(monkeys, step)
     if entry is None:
-        raise UsageError(f"the configuration has no monkey {step.monkey!r}")
+        raise UsageError(f"the configuration has no monkey named {step.monkey!r}")
     if step.traffic:
         entry = replace(entry, traffic=True)
     if step.hold is None:

@@ -106,7 +106,7 @@ def suggest_game_day(monkeys: Monkeys, context: EngineContext, name: str, cooldo
     if not steps:
         reason = next((f": {reason}" for reason in left_out.values()), "")
         why = simian("why {}", f"{workload.scope}/{workload.name}")
-        advice = f"; run `{why}` to see what to change" if workload.platform == KUBERNETES else ""
+        advice = f"; run `{why}` to see how to allow faults" if workload.platform == KUBERNETES else ""
         raise Refused(f"the guards would deny every fault on {workload}{reason}{advice}")
     order = [suggested.step.fault for suggested in possible]
     steps.sort(key=lambda suggested: order.index(suggested.step.fault))

@@ -77,7 +77,7 @@ def _steps(target: Target) -> Iterator[tuple[Step, str]]:
         )
     elif target.kind in ("database", "cache"):
         step = Step(f"The {target.kind} fails over", fault="db-failover", target=named)
-        yield step, "AWS also triggers failovers during maintenance. Clients should find the new writer automatically."
+        yield step, "AWS maintenance can cause a failover. Clients should reconnect to the new primary automatically."
     elif target.kind == KIND:
         step = Step("The experiment runs", fault="fis", target=named, hold=_length(target) + FIS_NEEDS)
         yield step, "This step runs the actions that are defined in your AWS FIS experiment template."

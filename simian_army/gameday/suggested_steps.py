@@ -79,14 +79,14 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
         (
             True,
             Step("All pods are replaced", fault="rollout-restart", target=workload),
-            "Every release replaces all pods, and no client should notice.",
+            "Every release replaces all pods. This should not affect clients.",
         ),
         (
             about.service,
             _held(
                 "The service responds slowly", "service-latency", f"service {scope}/{about.service}", latency="300ms"
             ),
-            f"Clients use the Service {about.service}. Their timeouts and retries should tolerate slow responses.",
+            f"Clients of the Service {about.service} should handle slow responses with suitable timeouts and retries.",
         ),
         (
             about.host,
@@ -177,7 +177,7 @@ def write_suggestion(suggestion: Suggestion) -> str:
     for suggested in suggestion.steps:
         lines += [*_comment(suggested.reason, "  "), *_step(suggested.step)]
     if suggestion.left_out:
-        lines += ["", *_comment("These faults were omitted because guards would deny them:")]
+        lines += ["", *_comment("These faults were omitted because safety guards would deny them:")]
         lines += [line for kind, why in suggestion.left_out.items() for line in _comment(f"- {kind}: {why}", more="  ")]
     return "\n".join(lines) + "\n"
 

@@ -246,7 +246,7 @@ class RunComparison(Struct):
             return f"back to normal within {seconds:.0f} s of the fault ending"
         if self._is_recovered:
             return "no metric regressed"
-        return self.recovery.reason if self.recovery else "no samples after the fault"
+        return self.recovery.reason if self.recovery else "no samples were collected after the fault"
 
     def _with_recovery(self, judgement: Judgement) -> Judgement:
         """Return ``judgement``, updated to show whether the metrics recovered after the fault.

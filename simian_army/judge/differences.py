@@ -157,7 +157,7 @@ def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
         samples = f"{measured - present} of {len(affected)} samples"
         return f"values are negative in {samples}; a percentage of a negative value is meaningless, so {AMOUNT}"
     if present:
-        return f"data in only {present} of {len(affected)} samples"
+        return f"data is available for only {present} of {len(affected)} samples"
     without = [
         name for name, series in (("affected", affected), ("control", unaffected)) if not any(map(is_number, series))
     ]

@@ -320,7 +320,7 @@ def _doubts(counted: Counted, total: float, rules: Rules, samples: int, stop: St
         yield f"only {samples} of {rules.planned} planned samples were compared"
     if counted and len(_answered(counted)) / len(counted) < rules.coverage:
         first = f"{unsure[0].name}: {unsure[0].reason}"
-        yield f"{len(unsure)} of {len(counted)} metrics are inconclusive or have no data; {first}"
+        yield f"{len(unsure)} of {len(counted)} metrics are inconclusive or have no data; for example, {first}"
     if total < rules.pass_score:
         missing = next((f"; {result.name}: {result.reason}" for result in unsure if result.status == "missing"), "")
         yield f"the score is {total:.0f}, but {rules.pass_score:g} is required to pass{missing}"

@@ -208,7 +208,7 @@ _ADVICE = (
     ("disk I/O error", "check the disk, which may be full or unavailable"),
     ("disk is full", "free some disk space and try again"),
     ("no such table", "a table is missing: restore the SQLite database and its .head file from a backup"),
-    ("append-only", "the ledger is append-only, and an attempt to change a row was rejected"),
+    ("append-only", "rows cannot be changed because the ledger is append-only"),
     ("Connection refused", "no server is listening at that address: start PostgreSQL, or correct the host and port"),
     ("authentication failed", "specify the correct user and password, as in postgresql://USER:${env:NAME}@HOST/DB"),
     ("no password supplied", "specify the password, as in postgresql://USER:${env:NAME}@HOST/DB"),
@@ -220,7 +220,7 @@ _ADVICE = (
     ),
     (
         "read-only transaction",
-        "this is a standby server: connect to the primary, or add ?target_session_attrs=read-write",
+        "this is a standby server: connect to the primary, or add ?target_session_attrs=read-write to the URL",
     ),
     ("too many clients", "increase max_connections: each Simian Army process uses up to 16 connections"),
     ("connection slots", "increase max_connections: each Simian Army process uses up to 16 connections"),

@@ -138,7 +138,7 @@ class SqlLedger(Struct):
             if newest:
                 ledger._check_key(
                     newest,
-                    "use the key that the ledger was created with; if the key is correct, the row has been modified",
+                    "use the key that the ledger was created with; if the key is correct, the ledger has been modified",
                 )
         except BaseException:
             ledger.close()

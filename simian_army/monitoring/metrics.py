@@ -187,7 +187,7 @@ class Metrics:
         yield self._findings()
         yield from self._coverage()
         yield GaugeMetricFamily(
-            "simian_stuck_faults", "Number of active faults whose revert has failed", self.open_counts.stuck()
+            "simian_stuck_faults", "Number of active faults that could not be reverted", self.open_counts.stuck()
         )
         yield GaugeMetricFamily(
             "simian_stopped_lines",  # the released name; "lines" means groups

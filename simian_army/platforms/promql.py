@@ -111,7 +111,7 @@ def parse(text: str, names: Sequence[str] = NAMES) -> Query:
     for token in re.finditer(_PART, text, re.VERBOSE | re.DOTALL):
         kind, token_text = str(token.lastgroup), token[0]
         if kind == "open":
-            raise ValueError(f"the quote at character {token.start() + 1} is not closed")
+            raise ValueError(f"unclosed quote at character {token.start() + 1}")
         operator = re.search(_MATCH_OPERATOR, before)
         if kind == "text" and operator and _PLACEHOLDER.search(token_text):
             parts += _split_at_placeholders(token_text, names, pattern="~" in operator[1])

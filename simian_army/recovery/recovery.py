@@ -200,7 +200,7 @@ class Recovery(Struct):
         try:
             fault, deadline = fault_of(event)
         except (KeyError, TypeError, ValueError) as error:  # the other faults must still be taken over
-            detail = f"the fault in event {event.seq} cannot be read ({error!r}); check {event.target} manually"
+            detail = f"cannot read the fault from ledger event {event.seq} ({error!r}); check {event.target} manually"
             stuck = context.event_factory.create(Phase.STUCK, run, payload=EndData(detail=detail))
             return replace(stuck, target=event.target)
         kind = context.kinds.get(fault.kind)

@@ -19,7 +19,7 @@ from simian_army.results.game_days import DONE, SKIPPED, ended_step_result, stor
 from simian_army.results.model import ANY, INJECTED, REFUSED, Result, sentence
 from simian_army.results.record import read_record
 
-NOT_STARTED = "Not started, because the game day ended first."
+NOT_STARTED = "The game day ended before this step started."
 
 EXPECTED = {
     INJECTED: "the target recovers",

@@ -125,7 +125,7 @@ def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Ex
     wider = (
         "this is the last stage"
         if is_last
-        else f"the next stage requires {stages.widen_after} consecutive passes ({position.clean_runs} so far)"
+        else f"the next stage requires {stages.widen_after} consecutive passing runs ({position.clean_runs} so far)"
     )
     why = f"{amount} is allowed ({position.why}); {wider}"
     return Exposure(amount.at_most(eligible), position.stage + 1, stage_count, why)

@@ -73,11 +73,11 @@ def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, n
         ("[simian]\nfleet = shop", "write keys and values as KEY: VALUE"),
         ("```yaml\nfleet: shop\n```", "remove the Markdown code fence"),
         ("a: [b,\n  c\nd: 1", "simian.yaml:3: invalid YAML: expected ',' or ']', but got ':'; add a comma, or close the bracket opened on line 1"),
-        ("a:\xa0b\nc: 1", "this line or the previous one contains an invisible character, so retype both"),
+        ("a:\xa0b\nc: 1", "this line or the previous one contains an invisible character; retype both lines"),
         ("a:\n\xa0\xa0b: 1", "a key contains a non-printable character; remove the character"),
         ("fleet: {{ .Values.fleet }}", "a key must be a plain string; quote strings that begin with { or ["),
         ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; quote strings that begin with one of these characters: * & ! % @ `"),
-        ("a: 1\nb: 'c\nd: 1\n", "simian.yaml:2: invalid YAML: found unexpected end of stream; a quote is opened"),
+        ("a: 1\nb: 'c\nd: 1\n", "simian.yaml:2: invalid YAML: found unexpected end of stream; add the missing closing"),
     ],
 )  # fmt: skip
 def test_a_file_that_is_no_configuration_is_refused(tmp_path: Path, text: str, expected: str) -> None:

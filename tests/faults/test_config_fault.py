@@ -36,7 +36,7 @@ def test_change_dns_replaces_every_host_name_with_one_that_does_not_exist(before
 
 @pytest.mark.parametrize("value", ["http://10.0.0.1:80", "a: b", "12:30", "", "two words."])
 def test_change_dns_refuses_a_value_without_a_host_name(value: str) -> None:
-    with pytest.raises(Refused, match="`change: dns` found no URL"):
+    with pytest.raises(Refused, match="`change: dns` requires a value that contains a URL"):
         new_value("config-fault", {"key": "a", "change": "dns"}, data={"a": value})
 
 

@@ -203,7 +203,7 @@ def during(requests: int, failed: int, p50: float, p99: float) -> SidecarStatus:
     return replace(SLOW, during=Measurement(requests, failed, p50, p99))
 
 
-FEW = "measured p50 1 ms before, 1 ms now (p99 2 ms), but there were too few requests to see the effect"
+FEW = "measured p50 1 ms before, 1 ms now (p99 2 ms), but there were too few requests to detect an effect"
 COUNTED = "; 40 connections went through the proxy pods; connections opened before the fault bypassed them"
 
 
@@ -258,7 +258,7 @@ NONE, OTHER = "so no effect was observed", "all 9 requests failed now, so the ef
     [
         ({"timeout": 0}, FAST, False, NONE),
         ({"timeout": 0}, FAILED, True, "all 9 requests failed now"),
-        ({"timeout": 0, "toxicity": 0.5}, FAST, True, "too few requests to see the effect"),
+        ({"timeout": 0, "toxicity": 0.5}, FAST, True, "too few requests to detect an effect"),
         ({"timeout": 0, "toxicity": 0.5}, HALF_FAILED, True, "20 of 40 requests failed"),
         ({"timeout": 0, "toxicity": 0.5}, during(40, 0, 1, 2), False, NONE),
         ({"reset": 0, "latency": 300}, during(9, 0, 302, 340), False, NONE),

@@ -44,7 +44,7 @@ def test_three_percent_errors_fail_with_a_row_per_request(tmp_path, step):
         (tmp_path / name).write_text(f"timestamp,failed\n{rows}")
     done = run_simian("judge", "new.csv", "old.csv", "--allow", "0.005", cwd=tmp_path)
     assert done.returncode == 1, done
-    assert ("up to 5 rows share a timestamp, so their mean" in done.stderr) is (step == 0)
+    assert ("rows with the same timestamp were averaged (up to 5 per timestamp)" in done.stderr) is (step == 0)
 
 
 @pytest.mark.parametrize(("share", "code"), [(0, 0), (0.03, 1)])

@@ -56,7 +56,7 @@ def test_what_looks_for_an_item_as_for_text_is_told_how() -> None:
     has_web = "object.metadata.finalizers.contains('web')"
     monkey = ConformityMonkey(validations=[{"name": "size", "expression": has_web}])
     found = broken(monkey, {"metadata": {"finalizers": ["web"]}})["size"]
-    assert found.endswith("contains() works on strings; for a list, use VALUE in LIST)")
+    assert found.endswith("contains() supports only strings; for a list, use VALUE in LIST)")
 
 
 @pytest.mark.parametrize("expression", [*TRUE, *RELEASED])

@@ -95,3 +95,8 @@ def test_the_loss_of_a_node_can_be_survived_only_by_pods_on_several() -> None:
 
     assert states("a", "b") == [("prove", SUGGEST)]
     assert states("a") == []
+
+
+def test_evidence_of_a_proof_is_not_advice() -> None:
+    (finding,) = find([fault(1)], rules=["replicas"])
+    assert (finding.state, finding.advice) == ("proved", ""), "repeated advice is left out of the output"

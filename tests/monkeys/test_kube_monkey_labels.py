@@ -64,13 +64,13 @@ def test_labels_of_the_workload_come_before_those_of_its_pods() -> None:
     old_pod = labels("1", "kill-all")
     assert select(pods(labels("7"), old_pod)) == (Pace(7), 1)
     assert select(pods(ENROLLED, old_pod)) == (Pace(1), 4)
-    assert "no label kube-monkey/mtbf" in str(select(pods(ENROLLED, namespace=labels("1")))[0])
+    assert "nor its workload has the label kube-monkey/mtbf" in str(select(pods(ENROLLED, namespace=labels("1")))[0])
 
 
 @pytest.mark.parametrize(
     ("given", "reason"),
     [
-        (ENROLLED, "no label kube-monkey/mtbf on the pod or its workload"),
+        (ENROLLED, "neither the pod nor its workload has the label kube-monkey/mtbf"),
         (labels("0"), "kube-monkey/mtbf=0 on Deployment web is not a valid duration"),
         (labels("\u0661"), "is not a valid duration"),
         (labels("1", "all"), "kube-monkey/kill-mode=all on Deployment web is not one of fixed, "),
@@ -88,7 +88,7 @@ def test_a_missing_or_invalid_label_selects_no_pod(given: dict[str, str], reason
 
 def test_pods_without_an_identifier_or_with_different_labels_are_not_selected() -> None:
     pace, _ = select(pods({"kube-monkey/mtbf": "1"}, {"app": "web"}))
-    assert "no label kube-monkey/identifier" in str(pace)
+    assert "the label kube-monkey/identifier is missing" in str(pace)
     pace, count = select([*pods(ENROLLED, labels("1"))[:2], *pods(ENROLLED, labels("2"))[2:]])
     assert "have different values" in str(pace) and count == 0
 

@@ -294,7 +294,7 @@ def test_slow_kubernetes_response_times_out() -> None:
     adapter = ADAPTERS["kubernetes"]
     with serving(adapter.answer_read) as server:
         with adapter.connect(server.url, timeout=2.0, clock=FastClock()) as platform:
-            with pytest.raises(PlatformError, match="did not finish"):
+            with pytest.raises(PlatformError, match="timed out after .* while reading the response"):
                 adapter.read(platform)
 
 

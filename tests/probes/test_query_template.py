@@ -63,7 +63,7 @@ def test_in_a_pattern_any_value_matches_only_itself(value: str, other: str) -> N
         ('up{a=~"$name{2}"}', "what its placeholders match"),
         ('up{a=~"x{$name}"}', "what its placeholders match"),
         ('up{a=~"\\\\Qx$name"}', "what its placeholders match"),
-        ('up{a="b}', "the quote at character 6 is not closed"),
+        ('up{a="b}', "unclosed quote at character 6"),
         ("  ", "the query is empty"),
     ],
 )

@@ -52,7 +52,7 @@ def test_a_page_that_answers_as_expected_is_fine() -> None:
     ("answer", "expected"),
     [
         (Reply(500, "all is well"), "returned 500; expected 200"),
-        (Reply(200, "degraded"), "the 200 response does not contain 'is well'"),
+        (Reply(200, "degraded"), "the response body (HTTP 200) does not contain 'is well'"),
         (hang, "no response within 0.5 s"),
         (drip, "no response within 0.5 s"),
         (reset_within(WELL), "no complete response"),

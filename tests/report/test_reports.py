@@ -255,7 +255,7 @@ def test_a_game_day_shows_the_steady_state_of_the_step_that_broke_it(ledger: Sql
     suites = pytest.importorskip("junitparser").JUnitXml.fromstring(xml)
     assert [[(case.name, [result.message for result in case.result]) for case in suite] for suite in suites] == [
         [("pod-failure on pod shop/web-1", ["The steady state was violated: slow."]), ("health page shop", ["slow"])],
-        [("Step 2: A node is lost", ["Not started, because the game day ended first."])],
+        [("Step 2: A node is lost", ["The game day ended before this step started."])],
     ]
 
 

@@ -57,7 +57,7 @@ def test_the_limit_of_a_run_says_why() -> None:
         "of": 3,
         "limit": 5,
         "why": "5% is allowed (moved up one stage after 3 passing runs; the last was run r2); "
-        "the next stage requires 3 consecutive passes (1 so far)",
+        "the next stage requires 3 consecutive passing runs (1 so far)",
     }
     assert str(limit).startswith("stage 2 of 3, at most 5 at a time: 5% is allowed")
     assert (limit.cap(10), limit.cap(2)) == (5, 2)

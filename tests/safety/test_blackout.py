@@ -89,7 +89,7 @@ def test_a_team_chooses_a_calendar_by_a_label() -> None:
 def test_an_unknown_calendar_denies() -> None:
     verdict = check(target=with_calendar("freez"))
     assert denied(verdict) == (
-        "simian-army/calendar=freez on Namespace shop is not a configured calendar (available: freeze, nights)"
+        "simian-army/calendar=freez on Namespace shop refers to an unknown calendar (available: freeze, nights)"
     )
     assert verdict.fix and verdict.fix.text.endswith("did you mean freeze?")
 
@@ -108,7 +108,7 @@ class UnreadableCalendar:
 def test_a_calendar_that_cannot_be_read_denies_unless_the_rest_of_its_window_is_over() -> None:
     unreadable = BlackoutWindow(weekdays=frozenset({2}), calendars=(UnreadableCalendar(),))
     assert denied(check(unreadable), final=True) == (
-        "cannot determine whether Wed 2026-03-04 12:00 Europe/Berlin is in a blackout: "
+        "cannot determine whether Wed 2026-03-04 12:00 Europe/Berlin falls within a blackout: "
         "ical freeze.ics: the server returned 503"
     )
     assert allowed(check(unreadable, at=NOON + timedelta(days=1)))

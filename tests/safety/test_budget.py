@@ -154,7 +154,7 @@ def test_of_a_workload_max_percent_counts_the_pods_that_stop() -> None:
     for unknown in (None, Health(None, 0, 0, "")):
         assert denied(restart(0, unknown)) == f"the number of pods in {WEB} is unknown (max_percent)"
     stops_others = check(Limits(max_percent=40), target=deployment, blast_radius=(), group_health={})
-    assert allowed(stops_others) == f"not applicable: the fault stops no pods in {WEB} (max_percent)"
+    assert allowed(stops_others) == f"not applicable: the fault does not stop any pods in {WEB} (max_percent)"
 
 
 def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:

@@ -98,7 +98,7 @@ def test_a_late_run_is_missed() -> None:
     trigger._next["pods"] = now - timedelta(minutes=5)
     trigger._fire_if_due("pods")
     assert recorder.fired == []
-    assert recorder.missed == ["pods: the scheduled time was missed by 300 s, so the run was skipped"]
+    assert recorder.missed == ["pods: the run was skipped because it would have started 300 s late"]
     assert trigger.next_times()["pods"] > now
     trigger = recorder.trigger("never", times=lambda _: iter(()))
     with started(trigger):

@@ -147,7 +147,7 @@ def test_a_busy_pipeline_gets_one_fault_after_its_last_release(shop: Shop, capsy
             skip_time(shop, app, 240)
             assert look() == []
     status(config=shop.config)
-    assert "waiting  pods will run after the rollout of deployment shop/web" in capsys.readouterr().out
+    assert "waiting  monkey pods will run after the rollout of deployment shop/web" in capsys.readouterr().out
     with leading(shop) as (app, look):  # another agent leads now
         assert look() == []
         skip_time(shop, app, 301)
@@ -218,7 +218,7 @@ def test_no_command_promises_a_time_or_counts_other_workloads(shop: Shop, capsys
     why(["deployment/web"], config=shop.config)
     check(config=shop.config)
     printed = capsys.readouterr().out
-    assert "pods: triggered by rollouts, so its runs cannot be predicted" in printed
+    assert "pods: runs are triggered by rollouts, so they cannot be predicted" in printed
     assert "next run: after the next rollout of the target's workload" in printed
     assert "can be targeted now" in printed, "1 % of all pods would be none"
     assert "`mode` setting selects 0 of" not in printed

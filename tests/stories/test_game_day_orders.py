@@ -250,7 +250,7 @@ def test_after_a_halt_a_person_lets_the_day_go_on_where_it_stood(shop: Shop, age
         assert team.result() == (
             0,
             "done",
-            "All 3 steps went as expected; a halt interrupted step 2; no requests were measured.",
+            "All 3 steps went as expected; step 2 was interrupted by a halt; no requests were measured.",
         )
         _, halted, again, _ = sections(team)
         assert "<error" not in team.run("report", team.id, "--format", "junit")[1]

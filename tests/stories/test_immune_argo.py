@@ -127,7 +127,7 @@ def test_what_argo_added_to_the_old_pods_is_not_restored(
         set_status(canary, stableRS="hash2")
         break_page(system, page)
         assert (
-            "rolled back to revision 1, but Argo may repeat the Rollout's steps, which the agent could not skip"
+            "rolled back to revision 1, but Argo might repeat the Rollout's steps because the agent could not skip them"
             in outcomes(app)[0]
         ), "no controller"
     restored = canary.get("Rollout", "app")["spec"]["template"]

@@ -199,7 +199,7 @@ def test_a_game_day_whose_process_died_does_not_run(shop: Shop, capsys: pytest.C
     day = kill_in_step_two(shop, "{monkey: pods, target: shop/web}", "{fault: node-cordon, target: node node-c}")
     assert f"game day {day} was interrupted during step 2 of 2: last activity at" in printed(shop, capsys)
     next(shop.folder.glob("simian.db.day-*")).unlink()  # as seen from another machine
-    assert "the game day may no longer be running" in printed(shop, capsys)
+    assert "the game day might no longer be running" in printed(shop, capsys)
     status(config=shop.config, as_json=True)
     (found,) = json.loads(capsys.readouterr().out)["game_days"]
     assert (found["id"], found["running"], found["step"], found["of"]) == (day, None, 2, 2)

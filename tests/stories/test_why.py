@@ -262,7 +262,7 @@ def test_a_service_that_cannot_be_slowed_down_says_why_and_what_to_do(shop: Shop
     assert [change["guard"] for change in answer["to_allow"]["changes"]] == denied_by(answer)
     text = " ".join(simian_why.text("service shop/web").split())
     assert (
-        "spec.sessionAffinity is ClientIP: proxy pods would hide client IPs and break affinity; set this field" in text
+        "spec.sessionAffinity is ClientIP: proxy pods would break affinity by hiding client IPs; set this field" in text
     )
     assert "spec.internalTrafficPolicy is Local: nodes without a proxy pod would drop the Service's traffic" in text
 

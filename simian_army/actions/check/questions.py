@@ -147,8 +147,8 @@ def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target
         if every and groups and isinstance(cooldown, timedelta) and len(groups) * every < cooldown:
             count = "its only workload" if len(groups) == 1 else f"each of its {len(groups)} workloads"
             message = (
-                f"the monkey runs every {span(every)}, but the cooldown limits {count} to one fault every "
-                f"{span(cooldown)}"
+                f"the monkey runs every {span(every)}, but the cooldown allows just one fault every "
+                f"{span(cooldown)} on {count}"
             )
             yield f"monkeys[{number}].schedule", message, f"run the monkey less often, or lower `cooldown` in `{where}`"
 
@@ -320,7 +320,7 @@ def _about_holidays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -
             and (day.weekday() in budget.workdays if section is budget.holidays else _is_open(guard, day))
         }
         if days:
-            are = "count as working days" if section is budget.holidays else "are not in any blackout"
+            are = "count as working days" if section is budget.holidays else "do not fall within a blackout"
             listed = join_first([_in_parts(day, names) for day, names in days.items()], MOST_DAYS)
             part = min(part for names in days.values() for part in names)
             yield (

@@ -117,7 +117,7 @@ def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment:
             _skip_steps(cluster, rollout, target, template)
         except SimianError as error:
             problems.append(
-                f"Argo may repeat the Rollout's steps, which the agent could not skip ({error}): "
+                f"Argo might repeat the Rollout's steps because the agent could not skip them ({error}): "
                 "fully promote the Rollout to skip them"
             )
         # Do this last: right after the patch, the controller writes so often that our update would conflict.

@@ -279,6 +279,6 @@ def _check_no_operator(*objects: Json) -> None:
 def _by_hand(rollout: Rollout) -> str:
     target, revision = rollout.workload, rollout.old.revision
     if target.kind == ARGO:  # kubectl needs a plug-in to undo an Argo Rollout
-        return f"To roll back manually, return to revision {revision} in Argo Rollouts"
+        return f"To roll back manually, use Argo Rollouts to restore revision {revision}"
     undo = kubectl("rollout undo {} --namespace {}", f"{target.kind}/{target.name}", target.scope)
     return f"To roll back manually: {undo}" + (f" --to-revision={revision}" if revision.isdecimal() else "")

@@ -118,7 +118,7 @@ class Watch(Struct):
                 why = (
                     "a probe failed, but the new revision had not served any traffic yet"
                     if self.is_broken()
-                    else f"a probe failed, but fewer than {BAD_IN_A_ROW} times in a row"
+                    else f"a probe failed, but did not reach the threshold of {BAD_IN_A_ROW} consecutive failures"
                 )
                 reason = f"{why}: {conclusion.reason}"
                 conclusion = replace(conclusion, result="inconclusive", reason=reason)

@@ -80,7 +80,7 @@ def print_coming(coming: Coming, now: datetime, zone: tzinfo) -> None:
         output.section("", [f"announced: {fault.kind} on {names} at {at}"])
         for workload in fault.workloads[:SPARED]:
             output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", output.TITLE_WIDTH + 2)
-    awaited = (f"{each.run.entry} will run after the rollout of {each.workload}" for each in coming.awaited)
+    awaited = (f"monkey {each.run.entry} will run after the rollout of {each.workload}" for each in coming.awaited)
     output.section("waiting", awaited)
 
 
@@ -141,6 +141,6 @@ def _game_day_text(found: OpenDay, now: datetime, zone: tzinfo) -> str:
         where = f"paused until {output.with_distance(found.pause_until, now, zone)}, then {step}"
     else:
         where = f"before {step} since {since}"
-    unknown = "" if found.is_running else "; the game day may no longer be running"
+    unknown = "" if found.is_running else "; the game day might no longer be running"
     leader = "" if day.leader == day.by else f", led by {day.leader}"
     return f"{about}, {where}, started by {day.by}{leader}{unknown}"

@@ -90,7 +90,7 @@ def _run(act: Callable[[Path], FleetResult], file: Path, printed: output.Capture
     with thread_destination(Destination(file)), output.capturing(printed):
         try:
             if file.is_dir():
-                return _Failure(f"this folder has no readable {' or '.join(SUFFIXES)} file", UsageError.exit_code)
+                return _Failure(f"the directory has no readable {' or '.join(SUFFIXES)} files", UsageError.exit_code)
             return act(file)
         except SimianError as error:
             return _Failure(str(error), error.exit_code)

@@ -118,7 +118,7 @@ class Screen(Struct):
         was_held_up = day.result in (CUT_SHORT, UNANSWERED, STOPPED) or was_halted
         if left > 1 and was_held_up and not (day.dry_run or day.key):
             self.say(
-                f"`{simian('gameday {} --from {}', day.file, str(left))}` starts a new game day where this one left off"
+                f"to run the remaining steps as a new game day: `{simian('gameday {} --from {}', day.file, str(left))}`"
             )
         self.say(f"`{simian('report {}', day.id)}` has the details")
         if self.reports:

@@ -101,7 +101,7 @@ def check_writable(file: Path) -> None:
     try:
         file.open("a").close()
     except OSError as error:
-        raise UsageError(f"--report {file} cannot be written: {error.strerror}; nothing was started") from error
+        raise UsageError(f"cannot write the report to {file}: {error.strerror}; nothing was started") from error
     if is_new:
         file.unlink()  # a command that fails leaves no empty report
 

@@ -34,7 +34,7 @@ def print_result(result: Result, before: str = "") -> None:
     word = f"{before}{result.label}"
     say(f"{word[:1].upper()}{word[1:]}. {result}", COLORS[result.word])
     if result.state == STUCK:
-        say(f"`{simian('status')}` shows the change that was not reverted, and the command to repair the target.")
+        say(f"Run `{simian('status')}` to see which change was not reverted and how to repair the target.")
 
 
 class LastRun(Value):

@@ -79,7 +79,7 @@ def _waiting(shown: ShownDay, wait: Waiting) -> Headline:
     if wait.what == FOR_PERSON:
         text = f"{sentence(wait.why)} Step {coming} starts when a participant confirms. {limit}"
         return Headline(WAITING, "Waiting for confirmation", text, *waited)
-    how = f"Lift the halt on the Now page, then continue with step {coming}."
+    how = f"Lift the halt from the Now page, then continue with step {coming}."
     return Headline(WAITING, "Halted", f"{sentence(wait.why)} {how} {limit}", *waited)
 
 

@@ -276,7 +276,7 @@ def _attributes(kind: str, attributes: object) -> dict[str, int]:
     for name, value in attributes.items():
         _value(name, value, known[name])
     if kind == "slicer" and attributes.get("average_size", 0) <= attributes.get("size_variation", 0):
-        raise Refused("`average_size` must be greater than `size_variation`, or the toxiproxy server would crash")
+        raise Refused("`average_size` must be greater than `size_variation` to avoid crashing the toxiproxy server")
     return {name: attributes.get(name, 0) for name in known}
 
 

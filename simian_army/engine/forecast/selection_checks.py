@@ -72,7 +72,7 @@ class EmptyModeCheck(Value):
         choose a target with ``--target``.
         """
         by_hand = scene.now <= self.now
-        suffix = "; you can still run the monkey with --target" if by_hand else ", as percentages are rounded down"
+        suffix = "; you can still run the monkey with --target" if by_hand else " (percentages are rounded down)"
         reason = f"the monkey's `mode` setting selects 0 of {self.eligible} eligible targets{suffix}"
         return Verdict(self.name, by_hand, reason)
 

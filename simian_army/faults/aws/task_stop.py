@@ -129,5 +129,6 @@ class TaskStop(MomentaryFault):
         found, failures = answer.get("protectedTasks") or [{}], answer.get("failures") or [{}]
         is_protected = found[0].get("protectionEnabled")
         if is_protected is None:
-            return f"cannot read the task's scale-in protection: ECS returned {failures[0].get('reason', 'nothing')}"
+            reason = failures[0].get("reason", "nothing")
+            return f"cannot determine whether the task is protected from scale-in: ECS returned {reason}"
         return "the task has scale-in protection: wait until the protection ends" if is_protected else ""

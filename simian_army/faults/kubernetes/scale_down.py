@@ -46,7 +46,7 @@ class ScaleDown(FieldFault):
     params = {
         "to": Param(int | str, "pods to keep: a number, or a percentage of the current replicas, rounded up", default=0)
     }
-    undo = {"replicas": "the original replica count", "to": "the replica count that the fault sets", "owners": OWNERS}
+    undo = {"replicas": "the original replica count", "to": "the replica count during the fault", "owners": OWNERS}
     permissions = (
         *allow("get,list,patch", "deployments.apps"),
         *allow("get,list,patch", "statefulsets.apps"),
@@ -68,14 +68,14 @@ class ScaleDown(FieldFault):
         """Return how many pods the scale-down removes."""
         replicas = fault.target.facts.get("replicas")
         if not isinstance(replicas, int):
-            raise PlatformError(f"{fault.target} does not specify its number of replicas (spec.replicas)")
+            raise PlatformError(f"{fault.target} does not specify a replica count (spec.replicas)")
         return max(0, replicas - self._wanted(fault).of(replicas))
 
     def prepare(self, fault: Fault) -> Json | None:
         workload, wanted = read_unmarked(self.port, fault), self._wanted(fault)
         replicas = value_at(workload, _REPLICAS)
         if not isinstance(replicas, int):
-            raise Refused(f"{fault.target} does not specify its number of replicas (spec.replicas)")
+            raise Refused(f"{fault.target} does not specify a replica count (spec.replicas)")
         new_replicas = wanted.of(replicas)
         if new_replicas >= replicas:
             raise Refused(
@@ -154,7 +154,7 @@ class ScaleDown(FieldFault):
                 fix = "pause KEDA first by adding the annotation autoscaling.keda.sh/paused to the ScaledObject"
                 raise Refused(f"{fault.target}: KEDA (HPA {name}) would scale the workload up from 0; {fix}")
             if 0 < new_replicas < minimum:
-                problem = f"HPA {name} would immediately scale back up from {new_replicas} to {minimum} replicas"
+                problem = f"HPA {name} would immediately raise the replica count from {new_replicas} to {minimum}"
                 raise Refused(
                     f"{fault.target}: {problem}; keep at least {minimum} replicas, or scale to 0 to disable the HPA"
                 )

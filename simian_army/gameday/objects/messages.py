@@ -57,7 +57,7 @@ STATES: Mapping[str, str] = {
     "bad": "the workload did not recover in time",
     BROKEN: "the steady state was violated",
     STUCK: "a fault could not be reverted: contact the fleet's administrators",
-    INJECTED: "the step expected the fault to be denied, but it was allowed",
+    INJECTED: "the fault was expected to be denied, but it was allowed",
     CUT_SHORT: f"a fault ended early, for example after a halt, revert or opt-out; {SEE_REPORT}",
     "no effect": "a fault had no effect, so nothing was tested",
     "unknown": f"could not verify that the fault was injected or that the steady state held; {SEE_REPORT}",
@@ -88,7 +88,7 @@ def step_message(state: str, run: RunRecord) -> str:
     elif denied and state in (DONE, REFUSED):
         text = f"Denied{', as expected' if state == DONE else ''}: {denied}"
     elif state == REFUSED and run.fired:
-        text = "the monkey selected no target in this namespace"
+        text = "the monkey did not select any targets in this namespace"
     else:
         text = state_message(state)
     return one_line(sentence(text), LONGEST)

@@ -54,7 +54,7 @@ class OrderStatus(Struct, frozen=True):
 class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     """A GameDay's status, which the agent derives from the ledger. Editing the status does not start a game day."""
 
-    observed_generation: Annotated[int, Meta(description="The generation that this status describes.")] = -1
+    observed_generation: Annotated[int, Meta(description="The last generation observed by the agent.")] = -1
     fleet: Annotated[str, Meta(description="The fleet that manages this object.")] = ""
     phase: Annotated[Phase | None, Meta(description="The current phase. `Waiting` requires user action.")] = None
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""

@@ -70,7 +70,7 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     if is_request_log:
         notes.append(f"rows are unevenly spaced and under 1 s apart, so they are averaged over {length:g} s intervals")
     if with_units := [f"{name} in {unit.name}" for name, unit in units.items() if unit != PLAIN]:
-        notes.append(f"the results and --allow values use these units: {_listed(with_units)}")
+        notes.append(f"these units apply to the results and to --allow: {_listed(with_units)}")
     return FileSeries(new, old, Buckets(starts[0], length, count), [*notes, SHIFTED] if shifted else notes)
 
 
@@ -113,7 +113,7 @@ def _file_notes(file: Path, table: Table) -> Iterator[str]:
     counts = (Counter(sample.time for sample in _with_values(samples)) for samples in table.metrics.values())
     most = max((rows for count in counts for rows in count.values()), default=0)
     if most > 1:
-        yield f"{file}: up to {most} rows share a timestamp, so their mean is used"
+        yield f"{file}: rows with the same timestamp were averaged (up to {most} per timestamp)"
 
 
 def _with_values(samples: Sequence[Sample]) -> list[Sample]:

@@ -152,8 +152,8 @@ class Channel(Struct):
                 self._queue.append(QueuedNotice(notice, done))
         if is_full:
             self.count("dropped")
-            self._warn("notice dropped", notice, f"{MAX_WAITING} notifications are already queued")
-            done(f"{MAX_WAITING} notifications are already queued")
+            self._warn("notice dropped", notice, f"the queue is full ({MAX_WAITING} notifications)")
+            done(f"the queue is full ({MAX_WAITING} notifications)")
         self._wake.set()
 
     def close(self, grace: float = GRACE) -> None:

@@ -59,10 +59,10 @@ NEXT_STEPS = {
         "faults are allowed on this workload again, unless another failed run still blocks it. `simian audit --run "
         "{run}{config}` shows the analysis."
     ),
-    Phase.CHANGED: "`simian conform{config}` lists all findings, with the commands that fix them.",
+    Phase.CHANGED: "run `simian conform{config}` to list all findings and the commands to fix them.",
     Phase.HALTED: (
         "new faults are blocked, and active faults are being reverted (see `simian status{config}`). To lift the "
-        "halt, run `simian resume --reason TEXT{config}`, which also lists any halts that only other teams can lift."
+        "halt, run `simian resume --reason TEXT{config}`. That command also lists halts that another team must lift."
     ),
     Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect; see `simian status{config}`.",
     Phase.COMPARED: "`simian audit --phase compared{config}` lists the earlier comparisons.",
@@ -185,7 +185,7 @@ def _next_step(event: AuditEvent) -> str:
         return _how_to_spare(AnnouncementData.of(event).workloads)
     default = "`simian audit --run {run}{config}` shows the whole run."
     if not run:
-        default = "`simian status{config}` shows the current state."
+        default = "run `simian status{config}` to see the fleet's current state."
     approve, step = PendingData.of(event).approve, NEXT_STEPS.get(event.phase, default)
     if event.phase is Phase.JUDGED and event.dry_run:  # a dry run blocks no group
         step = default

@@ -49,7 +49,8 @@ def login(settings: ClusterSettings) -> Session:
             return open_session(service_account_access(_SERVICE_ACCOUNT, os.environ))
         except (OSError, ValueError) as error:
             raise _mistake(
-                f"the `in-cluster` context cannot be used: {error}", "outside a pod, use a kubeconfig context"
+                f"the `in-cluster` context cannot be used: {error}",
+                "when running outside a pod, use a kubeconfig context",
             ) from error
     path = os.environ.get("KUBECONFIG") or "~/.kube/config"
     files = [file for name in path.split(os.pathsep) if name and (file := Path(name).expanduser()).exists()]

@@ -129,7 +129,7 @@ class Checks(Value):
         name = f"{GAME_DAY.plural}.{GAME_DAY.group}"
         if self._is_installed(GAME_DAY):
             return Evidence(holds=True, detail=f"the CRD {name} is installed")
-        fix = f"set gameDays.enabled in the chart, or apply the output of `{simian('rbac')}`"
+        fix = f"set gameDays.enabled=true in the Helm chart, or apply the output of `{simian('rbac')}`"
         return Evidence(holds=False, detail=f"the CRD {name} is not installed, so no GameDay can be created; {fix}")
 
     def permissions(self, wants: PermissionNeeds) -> Iterator[Evidence]:

@@ -193,7 +193,7 @@ class KubernetesClient:
         except OSError as error:
             raise self._no_answer(call, error) from error
         except ValueError:  # the error message and traceback would contain the token
-            problem = "not sent, because this context's credentials contain invalid HTTP header characters"
+            problem = "cannot send the request: this context's credentials contain invalid HTTP header characters"
             raise PlatformError(f"{self.host}: {call}: {problem}") from None
 
     def _read_whole(self, response: HTTPResponse, deadline: float, started: Started | None) -> bytes:
@@ -203,7 +203,7 @@ class KubernetesClient:
                 started(chunk)
             body.write(chunk)
             if self.clock.monotonic() > deadline:  # the socket timeout restarts with every byte
-                raise TimeoutError(f"the response did not finish within {self.timeout:g} s")
+                raise TimeoutError(f"timed out after {self.timeout:g} s while reading the response")
         return body.getvalue()
 
     def _no_answer(self, call: Call, error: Exception) -> PlatformError:

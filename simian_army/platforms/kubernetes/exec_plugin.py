@@ -134,7 +134,7 @@ def _read(output: bytes, api_version: str) -> Credentials:
     if answer.api_version != api_version:
         raise ValueError(f"the plugin returned apiVersion {answer.api_version} instead of {api_version}")
     if not credentials.token and not (credentials.client_certificate_data and credentials.client_key_data):
-        raise ValueError("the plugin's output has neither a token nor a certificate and key")
+        raise ValueError("the plugin's output must contain a token or a certificate/key pair")
     return credentials
 
 

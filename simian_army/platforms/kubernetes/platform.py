@@ -53,7 +53,9 @@ from simian_army.platforms.kubernetes.survey import survey
 from simian_army.platforms.kubernetes.target_reads import CheckedPods, TargetReads
 from simian_army.platforms.kubernetes.webhooks import WebhookServices
 
-NO_EXEC = "running commands in containers is disabled; set platforms.kubernetes.exec: true, and grant pods/exec"
+NO_EXEC = (
+    "running commands in containers is disabled; set platforms.kubernetes.exec: true, and grant access to pods/exec"
+)
 NO_SIDECAR = (
     "no image is configured for proxy pods; set platforms.kubernetes.proxy_pods.sidecar to your Simian Army image, "
     "for example registry.example.com/simian-army:VERSION"

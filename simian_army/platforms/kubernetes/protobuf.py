@@ -131,7 +131,7 @@ class MetadataDecoder:
         repeated = self._repeated_fields(data, at, end)
         name, uid = fields[_NAME], fields[_UID]
         if not 0 < len(name) <= MAX_NAME or not uid:
-            raise ValueError("an object lacks a UID or a valid name")
+            raise ValueError("an object has an invalid name or no UID")
         meta = Meta(
             name.decode(),
             uid.decode(),

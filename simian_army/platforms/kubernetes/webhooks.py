@@ -126,7 +126,7 @@ class WebhookServices(Struct):
             return {}
         selector = at(obj, "spec.selector")
         if not isinstance(selector, dict) or not selector:
-            raise PlatformError(f"{service} has no selector, so its pods are unknown")
+            raise PlatformError(f"{service} has no selector, so its pods cannot be identified")
         return {str(key): str(value) for key, value in selector.items()}
 
     def _list_services(self, kind: Kind) -> list[ExtensionService]:

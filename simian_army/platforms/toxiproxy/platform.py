@@ -148,7 +148,7 @@ class Toxiproxy(Value):
                 return server
         known = ", ".join(server.endpoint for server in self.servers)
         hint = "add the server's URL to platforms.toxiproxy.endpoints"
-        raise WrongPlace(f"toxiproxy: {target.id} is not on a configured endpoint ({known}); {hint}")
+        raise WrongPlace(f"toxiproxy: {target.id} does not belong to any configured endpoint ({known}); {hint}")
 
     def _identity(self, server: ProxyServer) -> Identity:
         server.version()

@@ -196,7 +196,7 @@ class ProxyServer:
 
     def _must_be_addressable(self, name: str) -> None:
         if not is_addressable(name):
-            hint = "recreate the proxy without slashes or control characters in its name"
+            hint = "recreate the proxy with a name that contains no slashes or control characters"
             raise PlatformError(f"{self.endpoint}: the proxy name {name!r} cannot be used in a URL; {hint}")
 
     def _compare(self, name: str, proxy: Any, wanted: Mapping[str, Json]) -> None:
@@ -257,7 +257,7 @@ def _problem(name: str, proxy: object) -> str:
         isinstance(toxic, dict) and isinstance(toxic.get("name"), str) and isinstance(toxic.get("type"), str)
         for toxic in toxics
     ):
-        return "a toxic has no name or type"
+        return "a toxic is missing its name or type"
     return ""
 
 

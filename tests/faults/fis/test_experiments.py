@@ -70,7 +70,7 @@ def test_an_experiment_that_completes_ran_its_course(account: Account, shop: Sho
     assert account.world.writes() == ["TagResource", "StartExperiment", "UntagResource"]
     report = write_report(read_run(app.context.ledger, events(app, run=run), "shop"))
     assert "FIS action a (aws:ssm:send-command) started" in report
-    assert "actions: a completed; FIS report: not written yet (check s3\\://reports/fis/ later)" in report
+    assert "actions: a completed; the FIS report is not available yet (check s3\\://reports/fis/ later)" in report
 
 
 def test_at_the_deadline_it_is_stopped_and_over_only_when_fis_says_so(account: Account, shop: Shop, app: App) -> None:

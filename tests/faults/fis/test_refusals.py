@@ -350,7 +350,7 @@ def test_a_template_cannot_get_around_the_opt_in_to_failovers(ask: Questions) ->
     assert "has not opted in to failovers" in ask.denial(cache)
     rds.add_tags_to_resource(ResourceName=arn("rds", "cluster:orders"), Tags=pairs(FAILOVER))
     assert ask.denial(failover) == ""
-    assert "matches DB cluster instances (one)" in ask.denial(reboot)
+    assert "matches members of a DB cluster (one)" in ask.denial(reboot)
     rds.add_tags_to_resource(ResourceName=arn("rds", "db:one"), Tags=pairs({"simian-army/opt-out": "true"}))
     assert "one: simian-army/opt-out=true" in ask.denial(failover)
 

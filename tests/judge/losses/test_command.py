@@ -68,7 +68,7 @@ def test_a_broken_history_ends_with_2_and_stays(tmp_path: Path) -> None:
     ("options", "said"),
     [
         ("--report judge.md", "must end in .html or .json"),
-        ("--report pages/judge.html", "the folder pages does not exist"),
+        ("--report pages/judge.html", "the directory pages does not exist"),
         ("--report h.json --history ./h.json", "would be overwritten"),
         ("--release v2", "require --history FILE"),
         ("--history h.json --release ''", "'' is not a valid release name"),

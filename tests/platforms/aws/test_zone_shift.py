@@ -210,7 +210,7 @@ def test_a_cluster_needs_the_word_of_its_owner_and_of_the_fleet(world: ZonalWorl
     assert "even if they have not opted in" in ZoneShift(aws).warnings(fault)[0]
     world.clusters.tag(fault.target, {"simian-army/chaos.zone-shift": None})
     reason, command, _ = refusal(aws, "prod", "eks-cluster", all_pods_of=["prod"]).split("`")
-    assert "owner must opt in all pods" in reason
+    assert "owner must opt in on behalf of all pods" in reason
     run_aws(world, command)
     assert prepared(aws, "prod", "eks-cluster", all_pods_of=["prod"]) == fault
 

@@ -50,7 +50,7 @@ def test_a_plugin_is_told_about_the_cluster(tmp_path: Path) -> None:
         ),
         ("echo secret", {}, r"\(cannot parse the plugin's output: .*\); log in again"),
         (f"echo '{ANSWER % 'v2'}'", {}, "the plugin returned apiVersion v2 instead of client.authentication.k8s.io/v1"),
-        (f"echo '{ANSWER % API}' | sed s/token/user/", {}, "neither a token nor a certificate"),
+        (f"echo '{ANSWER % API}' | sed s/token/user/", {}, "must contain a token or a certificate"),
         ("", {"command": "no-such-program", "install_hint": "Get it from us."}, "is not installed. Get it from us."),
         ("", {"interactive_mode": "Always"}, "needs an interactive terminal, but none is available"),
     ],

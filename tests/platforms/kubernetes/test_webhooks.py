@@ -87,7 +87,7 @@ def test_a_service_without_a_selector_has_unknown_pods() -> None:
             assert found.selector(POLICY) == {}
     for unselective in (service(), service(selector=["a"])):
         with extensions(FakeApi([unselective])) as found:
-            with pytest.raises(PlatformError, match="has no selector, so its pods are unknown"):
+            with pytest.raises(PlatformError, match="has no selector, so its pods cannot be identified"):
                 found.selector(POLICY)
 
 

@@ -144,6 +144,6 @@ def test_removals_are_sent_together_and_a_server_that_is_away_keeps_back_no_othe
             others = [(at(away, "p"), MARK), (at(not_configured.url, "p"), MARK), bad_run]
             removals = toxiproxy.remove_all([*others, *marked])
         assert not_configured.requests == []
-    words = ["connection failed", "is not on a configured endpoint", "not a valid toxic name"]
+    words = ["connection failed", "does not belong to any configured endpoint", "not a valid toxic name"]
     assert [word in removal.trouble for word, removal in zip(words, removals[:3], strict=True)] == [True] * 3
     assert [removal.removed for removal in removals[3:]] == [True] * 4

@@ -97,7 +97,9 @@ def test_only_configured_servers_are_used() -> None:
     with ToxiServer() as configured, ToxiServer() as other, connected(configured.url) as toxiproxy:
         other.apply({"name": "p", "upstream": "127.0.0.1:0"})
         for ask in (toxiproxy.get, toxiproxy.identity, lambda target: toxiproxy.remove(target, MARK)):
-            with pytest.raises(PlatformError, match="is not on a configured endpoint .*platforms.toxiproxy.endpoints"):
+            with pytest.raises(
+                PlatformError, match="does not belong to any configured endpoint .*platforms.toxiproxy.endpoints"
+            ):
                 ask(at(other.url, "p"))
         assert [write for write in other.writes if write.user_agent.startswith("simian")] == []
     for urls in ((), ("127.0.0.1:8474",), ("ftp://a",), ("http://a/path",), ("http://me:secret@a",), ("http://a:x",)):

@@ -41,7 +41,7 @@ class CacheFailover(Failover):
 
     def plan(self, obj: Json, now: datetime) -> FailoverPlan:
         if self.params["to"]:
-            raise self.refusal("AWS chooses the new primary of a cache; remove the `to` parameter")
+            raise self.refusal("ElastiCache chooses the new primary automatically; remove the `to` parameter")
         shards, nodes = obj.get("NodeGroups") or (), obj["Nodes"]
         self.expect_available(
             [
@@ -76,7 +76,7 @@ class CacheFailover(Failover):
         except Refused as error:
             if "APICallRateForCustomerExceeded" not in str(error):
                 raise
-            raise Refused(f"{error}; AWS allows {MOST_TESTS} test failovers in 24 h, so try again later") from error
+            raise Refused(f"{error}; AWS allows only {MOST_TESTS} test failovers in 24 h; try again later") from error
 
     def progress(self, before: Json) -> Evidence:
         everywhere = self.events("elasticache", datetime.fromisoformat(before["since"]))

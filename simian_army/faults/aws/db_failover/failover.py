@@ -82,7 +82,7 @@ class Failover(ABC):
         """Return the risks from parameter changes that are pending a reboot, and from scheduled maintenance."""
         risks = {}
         if names := ", ".join(restarts):
-            risks[PARAMETERS] = f"the failover may apply parameter changes that are pending a reboot of {names}"
+            risks[PARAMETERS] = f"parameter changes on {names} are pending a reboot, and the failover may apply them"
         if work := ", ".join(dict.fromkeys(maintenance)):
             risks[MAINTENANCE] = f"maintenance is pending ({work}) and may begin during the failover"
         return risks

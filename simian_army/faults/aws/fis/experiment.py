@@ -143,7 +143,7 @@ class Experiment(Value):
         if not place:
             return ""
         folder = one_line(f"s3://{place.get('bucketName')}/{place.get('prefix', '')}", _MOST_TEXT)
-        return f"; FIS report: not written yet (check {folder} later)"
+        return f"; the FIS report is not available yet (check {folder} later)"
 
     def steps(self) -> Iterator[dict[str, str]]:
         """Yield a timeline entry for the start and the end of each action, as ``{"at": ISO time, "text": message}``.

@@ -304,12 +304,10 @@ class Fis(Value):
             return Evidence(holds=False, detail=f"{experiment}; waiting for it to end", under_way=True)
         self.port.unmark(fault.target, mark)
         if (obj := self.port.get(fault.target)) and self.port.has_mark(obj, mark):
-            return Evidence(
-                holds=False, detail="the tags that record this fault are still on the template", under_way=True
-            )
+            return Evidence(holds=False, detail="the experiment template still has this fault's tags", under_way=True)
         self._starts.pop(_token(fault, mark), None)
         if experiment is None:
-            return Evidence(holds=True, detail="FIS has no experiment for this run")
+            return Evidence(holds=True, detail="no FIS experiment was found for this run")
         return self._final_evidence(fault, mark, start, experiment)
 
     def _final_evidence(self, fault: Fault, mark: Mark, start: _Start, experiment: Experiment) -> Evidence:

@@ -78,7 +78,7 @@ def of_length(template: Template, hold: timedelta) -> Iterator[str]:
     """
     if template.length > hold:
         lengths = f"the template's actions take {span(template.length)}, but `hold` is {span(hold)}"
-        yield f"{lengths}: increase `hold` to the actions' duration plus one minute, or shorten the actions"
+        yield f"{lengths}: make `hold` one minute longer than the actions take, or shorten the actions"
 
 
 def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
@@ -94,7 +94,7 @@ def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
         if dead := [other.name for other in candidates(others, name) if other.facts.get(fis.IS_TERMINATED)]:
             yield f"{about} matches terminated instances ({join_first(dead, 3)}): add the filter {_RUNNING_FILTER}"
         if target.resource_type == fis.DB and (members := [db.name for db in candidates(others, name) if db.levels]):
-            yield f"{about} matches DB cluster instances ({join_first(members, 3)}): use aws:rds:failover-db-cluster"
+            yield f"{about} matches members of a DB cluster ({join_first(members, 3)}): use aws:rds:failover-db-cluster"
         if not (target.resource_arns or target.most_chosen(len(found)) or (template.may_skip and others)):
             mode = one_line(target.selection_mode, 64)
             yield (
@@ -102,7 +102,7 @@ def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
                 "check its tags, filters and selection mode"
             )
     if (count := len(candidates(others))) > MOST_CANDIDATES:
-        yield f"the template matches {count} resources, but the limit is {MOST_CANDIDATES}: narrow the targets"
+        yield f"the template matches {count} resources, but the limit is {MOST_CANDIDATES}: use stricter filters"
     for other in others:
         yield from (f"the experiment could affect {other}, {reason}" for reason in _of_resource(other) if reason)
 

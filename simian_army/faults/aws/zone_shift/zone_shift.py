@@ -277,7 +277,7 @@ def _expect_consent_for_pods(target: Target, cluster: Json, accepted: Sequence[s
     if cluster["Tags"].get(CLUSTER_OPT_IN) != "enabled":
         tag = aws_fields(**{CLUSTER_OPT_IN: "enabled"})
         command = aws("eks tag-resource --region {} --resource-arn {} --tags {}", _region(target), target.id, tag)
-        missing.append(f"the cluster's owner must opt in all pods by running `{command}`")
+        missing.append(f"the cluster's owner must opt in on behalf of all pods by running `{command}`")
     if not accepted or not matches_patterns(target.name, tuple(accepted)):
         missing.append(f"the fault's `params` must include `all_pods_of: [{target.name}]`")
     if missing:

@@ -95,7 +95,7 @@ class ZoneChoice(Value):
         if not self.members:
             return "no zone has healthy targets, instances or nodes, so a shift would test nothing"
         if not self._count(zone):
-            return f"the resource has no capacity in {zone}, so a shift would test nothing; choose another zone"
+            return f"the resource has no capacity in {zone}, so a zonal shift would have no effect; choose another zone"
         for members in self.members:
             there = members.by_zone.get(zone.name, 0)
             total = sum(members.by_zone.get(each.name, 0) for each in self.zones)

@@ -131,5 +131,5 @@ def _replace_hosts(fault: Fault, text: str) -> str:
     if not count and _HOST_LIST.fullmatch(text.strip()):
         replaced, count = re.subn(r"[^,\s]+", UNKNOWN_HOST, text)
     if not count:
-        raise Refused(f"{fault.target}: `change: dns` found no URL, HOST:PORT or list of hosts in the value")
+        raise Refused(f"{fault.target}: `change: dns` requires a value that contains a URL, HOST:PORT or host list")
     return replaced

@@ -53,7 +53,7 @@ class ProxyFault(KubernetesFault):
     revert_takes = REVERT_SECONDS
     without_agent = "the delay stops within a minute, but traffic is still proxied until the fault is reverted"
     undo = {
-        "proxies": "the selector of the proxy pods",
+        "proxies": "the label selector for the proxy pods",
         "owners": OWNERS,
         "struck": "the target's identity, used to verify the signature in the fault's annotation",
         "bearers": "the helper Service that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",

@@ -149,12 +149,12 @@ class DependencyLatency(ProxyFault):
         """
         host = value_at(service, _HOST)
         if value_at(service, ("spec", "type")) != "ExternalName" or not isinstance(host, str):
-            raise Refused(f"{fault.target} routes to pods, not to an external host; use service-latency")
+            raise Refused(f"{fault.target} routes to pods, not to an external host; use the service-latency fault")
         if host.rstrip(".").endswith(f".svc.{_domain(fault)}"):
             raise Refused(f"{fault.target} points to the Service {host}; use service-latency on that Service")
         if not self.port.proxy_pod_settings().allows(host):
             line = f"add it to platforms.kubernetes.proxy_pods.hosts: [{host}]"
-            raise Refused(f"{fault.target}: the configuration does not allow slowing down {host}; {line}")
+            raise Refused(f"{fault.target}: {host} is not an allowed host; {line}")
         return host
 
     def _expect_open_ports(self, fault: Fault, ports: Sequence[int]) -> None:

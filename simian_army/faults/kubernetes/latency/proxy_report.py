@@ -71,7 +71,7 @@ def _describe_measured(reports: Reports) -> Evidence:
     if why := why_hidden(reports.spec, before, during):
         return Evidence(holds=True, detail=_sentence(reports, f"not measured: {why}"))
     no_effect = "so no effect was observed" if during.failed < during.requests else "so the effect cannot be confirmed"
-    judged = {True: "", False: f", {no_effect}", None: ", but there were too few requests to see the effect"}[effect]
+    judged = {True: "", False: f", {no_effect}", None: ", but there were too few requests to detect an effect"}[effect]
     detail = _sentence(reports, f"measured {_times(reports, 'now')}{judged}")
     # reported as in progress, so that a brief lack of effect, as on a busy node, does not end the fault
     return Evidence(effect is not False, detail, under_way=effect is False)

@@ -46,7 +46,7 @@ class ServiceLatency(ProxyFault):
         **PARAMS,
         "probe": Param(
             str,
-            "HTTP path used to measure the Service's latency; by default the readiness probe's path",
+            "HTTP path used to measure the Service's latency; defaults to the readiness probe's path",
             example="/healthz",
         ),
     }

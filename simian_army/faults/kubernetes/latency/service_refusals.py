@@ -44,12 +44,12 @@ def expect_suitable(port: KubernetesServicePort, fault: Fault, service: Json) ->
 OTHER = "choose another Service"
 _LOCAL = "nodes without a proxy pod would drop the Service's traffic; set this field to Cluster"
 _ZONES = "proxied traffic would cross zones, which adds latency and may incur charges; remove this setting"
-_ROLLOUT = f"Argo Rollouts manages this Service's selector; {OTHER} that no Rollout refers to"
+_ROLLOUT = f"Argo Rollouts manages this Service's selector; {OTHER} that is not used by a Rollout"
 
 UNFIT_SPEC: Mapping[str, tuple[object, str]] = {
     "type": ("ExternalName", "the Service routes to an external host; use the dependency-latency fault"),
     "clusterIP": ("None", f"the Service is headless, so clients connect to its pods directly; {OTHER}"),
-    "sessionAffinity": ("ClientIP", "proxy pods would hide client IPs and break affinity; set this field to None"),
+    "sessionAffinity": ("ClientIP", "proxy pods would break affinity by hiding client IPs; set this field to None"),
     "externalTrafficPolicy": ("Local", _LOCAL),
     "internalTrafficPolicy": ("Local", _LOCAL),
     "trafficDistribution": (..., _ZONES),

@@ -142,7 +142,7 @@ def find_dependencies(
             ports.setdefault(match[1], []).extend([int(match[2])] if match[2] else [])
         else:
             found.append(
-                Dependency(maybe_quoted(entry), problem=f"entries in the annotation {DEPENDENCIES} must be HOST:PORT")
+                Dependency(maybe_quoted(entry), problem=f"expected HOST:PORT in the {DEPENDENCIES} annotation")
             )
     found += [finder.by_host(host, numbers) for host, numbers in ports.items()]
     if params.get("attended"):
@@ -204,9 +204,9 @@ class _Finder(Value):
 
     def _external(self, name: str, aliases: tuple[str, ...], host: str, ports: Sequence[int]) -> Dependency:
         if not self._is_allowed(host):
-            return Dependency(name, problem=f"{host} is outside the cluster; add it to `resilience.external_hosts`")
+            return Dependency(name, problem=f"{host} is outside the cluster; allow it in `resilience.external_hosts`")
         if not ports:
-            return Dependency(name, problem=f"the port is unknown; specify the dependency as {name}:PORT")
+            return Dependency(name, problem=f"cannot determine the port; specify the dependency as {name}:PORT")
         # With the final dot, the sidecar's lookup bypasses the alias in /etc/hosts.
         return Dependency(name, aliases, f"{host}.", tuple(dict.fromkeys(ports)))
 

@@ -45,7 +45,7 @@ def expect_no_mesh(pod: RunningPod) -> None:
     for container in pod.containers:
         if container["name"] in MESHES:
             raise NotTested(
-                f"the mesh proxy {container['name']} intercepts traffic; use the mesh's own fault injection"
+                f"{container['name']} intercepts the pod's traffic; use the service mesh's fault injection instead"
             )
 
 
@@ -89,7 +89,7 @@ def refuse(pod: RunningPod, dependency: Dependency, endpoint: Endpoint) -> Stage
                 f"({failed} of {len(requests)} {endpoint.noun} failed)"
             )
             if window > quiet:
-                evidence += f", but the {quiet:g} s test was too short to trigger a liveness probe failure"
+                evidence += f", but the test was too short ({quiet:g} s) to trigger a liveness probe failure"
                 return Stage(evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY,), is_complete=False)
             return Stage(
                 evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY, WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY)
@@ -112,7 +112,7 @@ def restore(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
         return Stage(f"recovered {seconds:.1f} s after the dependency was restored", None, (WeaknessId.NO_RECONNECT,))
     if pod.tick.unreachable > unreachable:
         return Stage(
-            f"the sidecar could not reach {dependency.name}, so reconnecting was not tested", is_complete=False
+            f"the sidecar could not reach {dependency.name}, so reconnection was not tested", is_complete=False
         )
     # A success among the last requests means that a pool is still replacing its connections.
     recent = [request for request in requests if request.end >= began + limit / 2]

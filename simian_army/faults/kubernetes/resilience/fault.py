@@ -123,7 +123,7 @@ class ResilienceTests(KubernetesFault):
         if path and not re.fullmatch(r"/[!-~]{0,2000}", path):
             raise Refused(f"the request path {quoted(path)} is not valid; use a path such as /products")
         if port.isdigit() and not (port.isascii() and 0 < int(port[:6]) < 65536):
-            raise Refused(f"the port {quoted(port)} is not between 1 and 65535")
+            raise Refused(f"the port {quoted(port)} is not valid; use a number from 1 to 65535")
         for name, value in (fault.params.get("headers") or {}).items():
             if not _HEADER.fullmatch(f"{name}: {value}"):
                 raise Refused(f"the header {quoted(name)} is invalid; use the form 'Name: value' in printable ASCII")

@@ -108,7 +108,7 @@ def _policy_needs(port: KubernetesResiliencePort, namespace: str, original: Labe
                 return f"cannot list {resource} to check whether any of them relies on the label {key}"
             for policy in found:
                 if key in json.dumps([policy.get("spec"), policy.get("specs")]):
-                    return f"{resource} {at(policy, 'metadata.name')} may rely on the label {key}"
+                    return f"{resource} {at(policy, 'metadata.name')} might depend on the label {key}"
         return ""
 
     return why_needed

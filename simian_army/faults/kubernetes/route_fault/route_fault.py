@@ -60,7 +60,7 @@ class RouteFault(KubernetesFault):
         "grpc_status": Param(str, "gRPC status to return", choices=GRPC_CODES[1:]),
         "percent": Param(
             float,
-            "percentage of requests to affect. Delays and errors are sampled independently",
+            "percentage of requests to affect. Requests are chosen separately for delays and for errors",
             default=100,
             above=0,
             most=100,

@@ -113,4 +113,4 @@ def _expect_waypoints(fault: Fault, services: Sequence[Json]) -> None:
         if labels.get(WAYPOINT, namespace.get(WAYPOINT)) in (None, "", "none"):
             name = service["metadata"]["name"]
             problem = f"the Service {name} is in ambient mode without a waypoint, so Istio ignores its VirtualService"
-            raise Refused(f"{fault.target}: {problem}; deploy a waypoint, and set the label {WAYPOINT} to its name")
+            raise Refused(f"{fault.target}: {problem}; deploy a waypoint and select it with the label {WAYPOINT}")

@@ -97,7 +97,7 @@ class SecretFault(KeyFault):
         key, secret = self.read_key(fault), read_unmarked(self.port, fault)
         kind = secret.get("type", "Opaque")
         if kind not in TYPES:
-            raise Refused(f"{fault.target} has the type {kind}; the supported types are {', '.join(TYPES)}")
+            raise Refused(f"{fault.target} has an unsupported type ({kind}); supported types are {', '.join(TYPES)}")
         if RUN_LABEL in (value_at(secret, ("metadata", "labels")) or {}):
             raise Refused(f"{fault.target} is a backup created by another {self.name} run, so it cannot be a target")
         expect_mutable(fault, secret)
