@@ -100,7 +100,7 @@ class BlackoutSection(Section):
     )
     dates: Ranges | None = Field(
         default=None,
-        description="A date (`2026-12-24`), a week (`2026-W52`), an inclusive range, or a list of these.",
+        description="A date (`2026-12-24`), a week (`2026-W52`), an inclusive range (`FROM..TO`), or a list of these.",
     )
     days: Annotated[YearlyDays, BeforeValidator(_parse_days)] | None = Field(
         default=None, description="Dates that recur every year: `12-24`, `Dec 24`, `12-20..01-06`, or a list of these."

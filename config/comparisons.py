@@ -52,7 +52,7 @@ class ComparisonSection(JudgeSection):
         default=timedelta(seconds=8),
         gt=timedelta(0),
         le=timedelta(minutes=1),
-        description="Query timeout, after which the verdict is `inconclusive`. Keep it below the client's timeout.",
+        description="How long to wait for metrics before returning `inconclusive`. Keep it below the caller's timeout.",
     )
     secret: SecretStr = Field(
         default=SecretStr(""),

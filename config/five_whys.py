@@ -59,7 +59,7 @@ def load_analysis(path: Path, run: str) -> tuple[Why, ...]:
     analysis, lines, _ = read_model(path, Analysis, HOW_TO_WRITE)
     if analysis.run not in ("", run):
         other = f"the file is for run {analysis.run}, not run {run}"
-        hint = "correct `run` in the file, or pass the matching run ID on the command line"
+        hint = "change the `run` key in the file, or pass the matching run ID on the command line"
         raise ConfigError([Mistake(str(path), line_of(lines, "run"), "run", other, hint)])
     return analysis.whys
 

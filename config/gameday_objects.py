@@ -28,7 +28,7 @@ class NamedProbe(SteadyStateSection):
 class GameDayObjects(Section):
     """The monkeys, probes and limits for GameDay custom resources. GameDays are ignored if ``monkeys`` is empty."""
 
-    monkeys: Names = Field(default=(), description="Monkeys that GameDays may run. If empty, GameDays are ignored.")
+    monkeys: Names = Field(default=(), description="Monkeys that GameDays can run. If empty, GameDays are ignored.")
     probes: Mapping[str, NamedProbe] = Field(default={}, description="Named probes that GameDays may use.")
     at_once: int = Field(
         default=4,
@@ -71,7 +71,7 @@ class GameDayObjects(Section):
         for where, probe in self.keyed_probes().items():
             queries = [*filter(None, [probe.query]), *probe.matchers]
             if probe.node_pressure or any(query.names - {"namespace"} for query in queries):
-                why = "this probe depends on a target, but game day probes run without one"
+                why = "this probe requires a target, but game day probes do not have one"
                 yield where, why, "use only the placeholder $namespace, and do not use `node_pressure`"
 
 

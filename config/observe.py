@@ -35,7 +35,7 @@ class Listener(Section):
     )
     listen: str = Field(
         default="127.0.0.1:9105",
-        description="IP address and port. Port 0 picks a free port, and an empty string disables the server.",
+        description="IP address and port. Use port 0 for any free port, or an empty string to disable the server.",
     )
 
     @field_validator("token")

@@ -39,7 +39,7 @@ class ProxyPods(Section):
     toxiproxy: str = Field(default=TOXIPROXY, min_length=1, description="The toxiproxy image, with a tag or digest.")
     pull_secrets: Names = Field(
         default=(),
-        description="Image pull Secrets for all pods that faults create. Each must exist in the target's namespace.",
+        description="Image pull Secrets for all pods created by faults. Each must exist in the target's namespace.",
     )
     hosts: Patterns = Field(default=(), description="External hosts that `dependency-latency` is allowed to affect.")
 

@@ -158,7 +158,7 @@ class Quorum(Section):
     )
     spare_lone: bool = Field(default=True, description="Deny faults that would stop a group's only pod or instance.")
     whole: bool = Field(
-        default=True, description="Protect groups that are missing a replica or have a rollout in progress."
+        default=True, description="Deny faults on groups that are missing a replica or have a rollout in progress."
     )
     pdb: bool = Field(default=True, description="Respect PodDisruptionBudgets, even when deleting pods.")
     hpa: bool = Field(
@@ -183,7 +183,7 @@ class GuardPlugin(Section):
     """A safety guard provided by a plug-in."""
 
     use: str = Field(description="Name of the installed guard.")
-    with_: Mapping[str, Any] = Field(default={}, alias="with", description="Parameters of the guard.")
+    with_: Mapping[str, Any] = Field(default={}, alias="with", description="Parameters to pass to the guard.")
 
     @model_validator(mode="after")
     def _check_guard(self, info: ValidationInfo) -> GuardPlugin:

@@ -63,7 +63,9 @@ def parse_weekday(text: str) -> int:
             return number
     # "weekend" and "weekdays" are not accepted, because their meaning differs between countries.
     hint = "use a range such as mon-fri or sat-sun" if name.startswith("week") else suggest(name[:_SHORTEST], WEEKDAYS)
-    raise ValueError(f"{quoted(text)} is not a weekday (mon tue wed thu fri sat sun){f'; {hint}' if hint else ''}")
+    raise ValueError(
+        f"{quoted(text)} is not a day of the week (mon, tue, wed, thu, fri, sat or sun){f'; {hint}' if hint else ''}"
+    )
 
 
 def parse_month(text: str) -> int:

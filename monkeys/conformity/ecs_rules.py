@@ -23,7 +23,7 @@ def check_tasks(target: Target) -> Problem | None:
     cluster, _, name = target.name.partition("/")
     update = "ecs update-service --cluster {} --service {} --desired-count 2 --region {}"
     return Problem(
-        f"{found}; run at least 2 tasks if the application can run multiple copies",
+        f"{found}; run at least 2 tasks if the application supports multiple replicas",
         aws(update, cluster, name, target.scope.partition("/")[2]),
     )
 

@@ -130,7 +130,7 @@ def _describe_mark(platform: Platform, fault: Fault, run: str) -> str:
     try:
         marks = [mark for target, mark in platform.marked() if target.id == fault.target.id]
     except SimianError as error:
-        return f"the target's fault annotation or tag could not be read: {error}"
+        return f"cannot read the annotation or tag that records the fault on the target: {error}"
     if not marks:
         return "the target has no fault annotation or tag from this fleet"
     mark = marks[0]

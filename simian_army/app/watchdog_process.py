@@ -30,7 +30,7 @@ def run_watchdog(loaded: LoadedConfig, *, until_idle: bool, clock: Clock | None 
         records = record_store(loaded, platforms)
         if isinstance(records, FileRecordStore):
             if not records.lock():
-                raise UsageError(f"another watchdog is already running for {records.place}")
+                raise UsageError(f"another watchdog is already using {records.place}")
             closing.callback(records.unlock)
         fleet, kinds = loaded.settings.fleet, load_faults(platforms).load_all()
         watchdog = WatchdogService(fleet, fleet_key(loaded), records, kinds, clock, keep_running=not until_idle)

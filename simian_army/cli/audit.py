@@ -117,7 +117,7 @@ def verify(
     hashes: Annotated[
         list[str] | None,
         typer.Option(
-            "--hash", metavar="HASH", help="Check that the ledger contains this hash, copied from a log or a report."
+            "--hash", metavar="HASH", help="Check that the ledger contains this hash (taken from a log or report)."
         ),
     ] = None,
     config: ConfigFile = DEFAULT_CONFIG,

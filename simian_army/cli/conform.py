@@ -175,7 +175,7 @@ def _text(found: Findings, form: Form) -> str:
         return write_findings("conformity", found.checked, found.findings, SystemClock().now())
     if form is Form.TABLE:
         raise UsageError(
-            "a table cannot be saved to a file; use a file name that ends in .json, .sarif or .xml, or set --format"
+            "table output cannot be saved to a file; use a file name ending in .json, .sarif or .xml, or set --format"
         )
     findings = [
         {"target": str(finding.target), **_place(finding), **finding_data(finding).data} for finding in found.findings

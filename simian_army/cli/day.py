@@ -29,7 +29,9 @@ def day(
     order: Annotated[
         str,
         typer.Argument(
-            metavar="COMMAND", help="pause, continue, skip, repeat, stop or watch.", autocompletion=lambda: COMMANDS
+            metavar="COMMAND",
+            help="One of: pause, continue, skip, repeat, stop or watch.",
+            autocompletion=lambda: COMMANDS,
         ),
     ],
     day_id: Annotated[

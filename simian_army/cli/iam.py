@@ -18,8 +18,8 @@ from simian_army.platforms.aws.policy import MAX_SIZE, policy, size_of
 
 IDENTITIES = {
     AGENT: "the IAM identity used by the agent, the watchdog and the CLI",
-    ROLE: "the role in `platforms.aws.role`, in each account",
-    SCHEDULER: "the role in `platforms.aws.scheduler_role`, in each account",
+    ROLE: "the role specified by `platforms.aws.role` (in each account)",
+    SCHEDULER: "the role specified by `platforms.aws.scheduler_role` (in each account)",
 }
 
 

@@ -65,7 +65,7 @@ def judge(
         typer.Option(
             "--query",
             metavar="[NAME=]PROMQL",
-            help="A PromQL query to run for each release, with $members replaced by NEW or OLD. Repeatable.",
+            help="A PromQL query to run for each release. $members expands to the NEW or OLD argument. Repeatable.",
         ),
     ] = None,
     prometheus: Annotated[

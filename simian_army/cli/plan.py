@@ -240,7 +240,7 @@ def _print_eligible(run: Forecast, selects: str, monkey: str, explained: dict[st
     if run.exposure.limit is not None:
         output.say(f"  {run.exposure}")
     if not found:
-        output.say(f"  no target found: this monkey selects {selects}", "red")
+        output.say(f"  no targets found; this monkey looks for {selects}", "red")
         return
     output.say(f"  {output.count(found, 'target')} found, {eligible} eligible")
     reasons = [f"  {row.count} not eligible, {row.guard}: {row.reason}" for row in run.candidates.reasons()]

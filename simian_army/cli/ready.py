@@ -98,7 +98,7 @@ def _names(workloads: Sequence[str], namespace: str | None) -> list[str]:
     if not all(name.strip() for name in workloads):
         raise UsageError("a workload name is empty (is a shell variable unset?): specify a workload, such as shop/web")
     if not workloads and not namespace:
-        raise UsageError("specify a workload, such as shop/web, or a namespace with -n")
+        raise UsageError("specify a workload, such as shop/web, or use -n to specify a namespace")
     return list(dict.fromkeys(in_namespace(name, namespace) for name in workloads)) or [f"namespace {namespace}"]
 
 

@@ -287,7 +287,7 @@ class _Printer(Value):
             return
         if not part.found:
             selected = describe_selectors(part.selectors)
-            output.say(f"{part.entry}: no target in {scope}; this monkey selects {selected}", "bold")
+            output.say(f"{part.entry}: no targets found in {scope}; this monkey looks for {selected}", "bold")
             return
         groups = output.count(part.groups, "group")
         output.say(f"{part.entry}: {output.count(part.found, 'target')} in {scope}, in {groups}", "bold")

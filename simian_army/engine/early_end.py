@@ -149,7 +149,8 @@ def check_consent(open_fault: OpenFault, objection: Callable[[HeldFault], Reason
         return NO_REASON
     except Exception as error:  # noqa: BLE001 - a third party's guard may raise anything, which ends the fault
         return Reason(
-            Code.CONSENT_UNCHECKED, f"the target's opt-in could not be checked: {type(error).__name__}: {error}"
+            Code.CONSENT_UNCHECKED,
+            f"could not check whether the target is still opted in: {type(error).__name__}: {error}",
         )
     open_fault.unchecked_since, open_fault.problem = None, ""
     return reason

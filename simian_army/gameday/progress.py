@@ -301,7 +301,7 @@ def _end_step(day: GameDayProgress, event: AuditEvent) -> None:
     if step.is_due or step.number == day.current:
         day.turn = event.seq
     if (step.is_due or step.state == SKIPPED) and _keep_pass(day, step.number):
-        day.held_because = f"the rerun of step {step.number} has no result"
+        day.held_because = f"the rerun of step {step.number} ended without a result"
 
 
 def _keep_pass(day: GameDayProgress, number: int) -> bool:

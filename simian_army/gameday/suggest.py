@@ -270,7 +270,7 @@ def _choose(possible: Sequence[SuggestedStep], answers: _Answers) -> tuple[list[
         elif {verdict.guard for verdict in denied} - {BudgetGuard.name} != {PROTECTS}:
             left_out[kind] = denied[0].reason
         else:
-            reason = f"{suggested.reason} Guards currently deny this fault: {denied[0].reason}."
+            reason = f"{suggested.reason} A safety guard currently denies this fault: {denied[0].reason}."
             name = f"Guards protect {suggested.step.target} from {kind}"
             refused = SuggestedStep(replace(suggested.step, name=name, expect=REFUSED), reason)
             (steps if kind in DRAINS else others).append(refused)

@@ -185,7 +185,7 @@ class RunComparison(Struct):
         self.judge = Judge(metrics, self.comparison.rules)
         problems = self.judge.check_before(affected, unaffected)
         self.fine = None if problems else True
-        self.detail = "; ".join(problems) or "the groups are comparable"
+        self.detail = "; ".join(problems) or "the affected and control groups are comparable"
 
     def _judge_harm(self, groups: Sequence[Members], now: float) -> None:
         """Check new metric samples for a regression. Ignore samples that cover any time after the fault ended."""

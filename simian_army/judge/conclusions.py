@@ -198,6 +198,6 @@ def correct_for_chance(conclusions: Sequence[MetricConclusion]) -> list[MetricRe
             if is_certain or i in stand_out:
                 results[i] = replace(results[i], is_fatal=is_certain and conclusions[i].is_past_fatal)
             else:
-                reason = f"{results[i].reason}; with {len(among)} metrics compared, this may be due to chance"
+                reason = f"{results[i].reason}; this may be due to chance, because {len(among)} metrics were compared"
                 results[i] = replace(results[i], status="inconclusive", reason=reason)
     return results

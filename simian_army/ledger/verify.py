@@ -85,7 +85,7 @@ def _check_head(head: Head, last_seq: int, hash_at_head: str) -> list[str]:
             )
         ]
     if head.seq and hash_at_head != head.hash:
-        return [f"row {head.seq}: its hash does not match the head file"]
+        return [f"row {head.seq}: the hash does not match the one in the ledger's .head file"]
     return []
 
 

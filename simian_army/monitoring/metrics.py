@@ -119,7 +119,7 @@ class Metrics:
                 "injection", "Time between recording a fault in the ledger and injecting it", SHORT_STEPS
             ),
             "hold": histogram("hold", "Time from injecting a fault to starting its revert", LONG_STEPS),
-            "revert": histogram("revert", "Time from starting a revert to verifying it", SHORT_STEPS),
+            "revert": histogram("revert", "Time taken to revert a fault and verify the result", SHORT_STEPS),
             "recovery": histogram("recovery", "Time from the end of a fault to the group's recovery", LONG_STEPS),
         }
         self.registry.register(_CurrentValues(self._read_current_values))

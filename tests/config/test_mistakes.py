@@ -109,7 +109,10 @@ MISTAKES = {
     ],
     "safety.blackouts": [
         ("[{monkeys: [pods]}]", "[0]: the blackout is empty"),
-        ("[{weekdays: [satt]}]", "[0].weekdays: 'satt' is not a weekday (mon tue wed thu fri sat sun); did you mean sat?"),
+        (
+            "[{weekdays: [satt]}]",
+            "[0].weekdays: 'satt' is not a day of the week (mon, tue, wed, thu, fri, sat or sun); did you mean sat?",
+        ),
         ("[{weekdays: [weekend]}]", "[0].weekdays: use a range such as mon-fri or sat-sun"),
         ("[{daily: 17-09}]", "[0].daily: not a valid daily window"),
         ('[{daily: "09:00-09:00"}]', "[0].daily: has the same start and end time; to cover the whole day, omit the window"),

@@ -76,8 +76,8 @@ def test_holidays_of_parts_of_a_country_are_a_question_until_a_part_or_none_is_n
     (question,) = asked(tmp_path, "{blackouts: [{holidays: GB}, {weekdays: [sat, sun]}]}")
     assert question.startswith(
         "safety.blackouts[0].holidays: "
-        "`country: GB` covers only national holidays. These regional holidays are not in any "
-        "blackout: 2026-03-17 Saint Patrick's Day (NIR), 2026-04-06 Easter Monday (ENG NIR WLS), "
+        "`country: GB` covers only national holidays. These regional holidays do "
+        "not fall within a blackout: 2026-03-17 Saint Patrick's Day (NIR), 2026-04-06 Easter Monday (ENG NIR WLS), "
     )
     assert ", 2027-03-29 Easter Monday (ENG NIR WLS), " in question, "the next year too"
     assert "2027-01-02" not in question, "a Saturday, which is a blackout anyway"

@@ -31,7 +31,7 @@ def warnings(port: FakePort, fault: str, params: Json | None = None) -> list[str
         ("kustomize-controller", "^Flux manages .* add /spec/replicas to the ignore rules of the Kustomization"),
         ("configsync.gke.io", "^Config Sync manages .* `client.lifecycle.config.k8s.io/mutation: ignore"),
         ("fleetagent", "^Rancher Fleet manages .* turn correctDrift off"),
-        ("kapp", "^kapp-controller manages .* set spec.paused on the App"),
+        ("kapp", "^kapp-controller manages .* set spec.paused to true on the App resource"),
     ],
 )
 def test_a_warning_names_the_tool_that_restores_the_field_and_the_setting_that_avoids_it(

@@ -91,7 +91,11 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     ],
     "secret-fault": [
         (secret(immutable=True), KEY, "is immutable"),
-        (secret("kubernetes.io/tls"), KEY, "has an unsupported type (kubernetes.io/tls); supported types are Opaque"),
+        (
+            secret("kubernetes.io/tls"),
+            KEY,
+            r"has an unsupported type \(kubernetes.io/tls\); supported types are Opaque",
+        ),
         (secret(data={}), KEY, "has no key a"),
         (secret(metadata={"labels": {RUN_LABEL: "run-0"}}), KEY, "is a backup"),
         (secret(DOCKER, ".dockerconfigjson"), {"key": ".dockerconfigjson", "change": "remove"}, "needs a JSON object"),

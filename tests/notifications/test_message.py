@@ -148,8 +148,8 @@ def test_secrets_are_removed_whole_and_in_parts() -> None:
             "kubectl --context gke_shop_eu annotate --overwrite namespace shop simian-army/approve=abc123",
             "approve the fault with `kubectl --context gke_shop_eu annotate --overwrite namespace shop simian-army/approve=",
         ),
-        ("kubectl annotate namespace 'a`b'", "`simian status` shows how to approve"),
-        ("", "`simian status` shows how to approve"),
+        ("kubectl annotate namespace 'a`b'", "run `simian status` to see how to approve"),
+        ("", "run `simian status` to see how to approve"),
     ],
 )
 def test_the_command_that_approves_can_be_copied(approve: str, next_step: str) -> None:

@@ -59,7 +59,7 @@ def test_a_range_of_weekdays_goes_from_one_to_the_next(first: int, last: int) ->
 
 
 def test_a_range_of_weekdays_has_two_ends() -> None:
-    with pytest.raises(ValueError, match="is not a weekday"):
+    with pytest.raises(ValueError, match="is not a day of the week"):
         parse_weekdays("mon-")
 
 

@@ -36,4 +36,4 @@ def test_without_a_target_no_reasons_are_spoken_of(shop: Shop, capsys: pytest.Ca
     assert once("pods", config=shop.config) == REFUSED
     text = " ".join(capsys.readouterr().out.split())
     assert "Not tested. No target was found." in text
-    assert "To see what the monkey selects: simian check" in text
+    assert "To see which targets the monkey selects: simian check" in text

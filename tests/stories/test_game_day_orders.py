@@ -150,7 +150,7 @@ def test_a_repetition_that_is_denied_does_not_end_the_day_nor_undo_the_pass(shop
     with leading_day(shop, then(EVICT, "pause: ask"), REFUSED) as team:
         team.waits(2)
         team.give("repeat")
-        team.waits(2, "the rerun of step 1 has no result")
+        team.waits(2, "the rerun of step 1 ended without a result")
         team.give("go-on")
         assert team.result() == (
             0,

@@ -71,7 +71,7 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
     what = f"passed to {hook}"
     if responder.rollback:
         what = f"rolled back (or {what if hook else 'only reported'} if a GitOps tool manages the workload)"
-    untried = "; this check does not call the hook, because that would start a pipeline" if hook else ""
+    untried = "; this check does not call the hook, because doing so could trigger your pipeline" if hook else ""
     return (
         f"a dry run only reports which rollouts would be {what}"
         if is_dry_run

@@ -48,7 +48,8 @@ def limits_on_reach(
         small = sorted(group for group, size in sizes.items() if percent and size * percent < 100)
         if percent and small and eligible[0].kind == "pod":
             problem = (
-                f"{monkey.name} can never target {join_first(small, NAMED)}: {percent}% of the pods rounds down to 0"
+                f"{monkey.name} can never target {join_first(small, NAMED)}: "
+                f"the limit of {percent}% per workload rounds down to 0 pods"
             )
             advice = f"run {ceil(100 / percent)} or more pods per workload, or opt these workloads out"
             yield f"{key}.max_percent", problem, advice

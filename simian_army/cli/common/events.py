@@ -157,7 +157,7 @@ def _found(summary: SummaryData) -> str:
 def _print_nothing_found(summary: SummaryData) -> None:
     """If the run found no targets, suggest the command that explains why."""
     if not summary.found and not summary.reports_only:
-        remedy(simian("check"), "To see what the monkey selects", 2)
+        remedy(simian("check"), "To see which targets the monkey selects", 2)
 
 
 def print_denied(summary: SummaryData, *, with_change: bool = True) -> None:

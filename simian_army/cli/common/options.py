@@ -77,7 +77,7 @@ ReportFiles = Annotated[
     typer.Option(
         "--report",
         metavar="FILE",
-        help="Also write a report: .md, .json, .xml (JUnit) or .html, depending on the extension. Repeatable.",
+        help="Also write a report. The file extension sets the format: .md, .json, .xml (JUnit) or .html. Repeatable.",
     ),
 ]
 ReportFile = Annotated[
@@ -85,7 +85,7 @@ ReportFile = Annotated[
     typer.Option(
         "--report",
         metavar="FILE",
-        help="Also write a report: .md, .json, .xml (JUnit) or .html, depending on the extension.",
+        help="Also write a report. The file extension sets the format: .md, .json, .xml (JUnit) or .html.",
     ),
 ]
 

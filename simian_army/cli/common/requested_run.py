@@ -58,7 +58,7 @@ class RequestedRun(Struct):
         details = RequestData(only=options.target, fault=options.fault, reason=options.reason)
         request = self.agent.request("once", options.monkey, details)
         if not options.as_json:
-            output.say(f"sent to the running agent as request {request.seq}")
+            output.say(f"request {request.seq} sent to the running agent")
         with stop_on_signals() as stop:
             try:
                 self._wait(request.seq, stop)

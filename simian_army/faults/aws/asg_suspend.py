@@ -104,7 +104,9 @@ class AsgSuspend(Value):
         marked_by_us, suspended = self.port.has_mark(obj, mark), _suspended(obj)
         if not marked_by_us and self.port.describe_marks(obj):
             return Evidence(
-                holds=True, detail=f"processes not resumed: another fault is active ({self.port.describe_marks(obj)})"
+                holds=True,
+                detail="the scaling processes were not resumed, because another fault is active "
+                f"({self.port.describe_marks(obj)})",
             )
         # This works even if our mark was removed, because the undo data lists the processes that we suspended.
         remaining = [name for name in _ours(fault) if name in suspended]

@@ -44,7 +44,7 @@ class ConfigFault(KeyFault):
         "change": replace(
             CHANGE,
             meaning=f"{CHANGE.meaning}. `dns` replaces each host name with a nonexistent one. It finds host names in "
-            "URLs, in HOST:PORT pairs, and in values that contain nothing but host names",
+            "URLs, in HOST:PORT pairs, and in values that consist only of host names",
             choices=(*CHANGE.choices, "dns"),
         ),
         "value": VALUE,

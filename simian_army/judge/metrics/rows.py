@@ -20,7 +20,7 @@ from simian_army.judge.metrics.prometheus import parse_saved_response
 TIME_NAMES = ("time", "timestamp", "date", "datetime", "ts", "epoch", "unixtime")
 """Names of the time column, in order of preference."""
 
-EXAMPLE = "use a header such as time,latency,errors, followed by one line per sample"
+EXAMPLE = "use a header such as `time,latency,errors`, followed by one line per sample"
 SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "vertical bars"}
 MAX_BYTES = 256 << 20
 MAX_TITLE_LINES = 20

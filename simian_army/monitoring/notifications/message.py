@@ -183,14 +183,14 @@ def _next_step(event: AuditEvent) -> str:
     run = plain(event.run)
     if event.phase is Phase.ANNOUNCED:
         return _how_to_spare(AnnouncementData.of(event).workloads)
-    default = "`simian audit --run {run}{config}` shows the whole run."
+    default = "use `simian audit --run {run}{config}` to see this run's events."
     if not run:
         default = "run `simian status{config}` to see the fleet's current state."
     approve, step = PendingData.of(event).approve, NEXT_STEPS.get(event.phase, default)
     if event.phase is Phase.JUDGED and event.dry_run:  # a dry run blocks no group
         step = default
     if event.phase is Phase.PENDING and not _COMMAND.fullmatch(approve):
-        step = "`simian status{config}` shows how to approve the fault."
+        step = "run `simian status{config}` to see how to approve the fault."
     return step.format(run=run, approve=approve, config=config_option())
 
 

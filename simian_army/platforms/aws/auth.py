@@ -169,7 +169,7 @@ class Login:
             problem = (
                 f"these credentials belong to account {account}, not to {' or '.join(allowed)}"
                 if account
-                else "the account for these credentials is unknown"
+                else "AWS did not report which account these credentials belong to"
             )
             fix = "use a different profile or role, or correct platforms.aws.accounts"
             raise WrongPlace(f"{call}: {problem}, so no further requests were sent; {fix}")

@@ -136,7 +136,9 @@ class ToxiproxyClient(Struct):
             )
         if method == "GET":
             return PlatformError(f"{call}: no response within {self.timeout:g} s ({error})")
-        return Unknown(f"{call}: sent, but no response was received ({error}); the change may have been applied")
+        return Unknown(
+            f"{call}: the request was sent, but no response arrived ({error}); the change may have been applied"
+        )
 
 
 def _never_sent(error: BaseException | None) -> bool:

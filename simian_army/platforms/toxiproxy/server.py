@@ -214,7 +214,8 @@ class ProxyServer:
                 problem = f"the server accepted the toxic {toxic_name}, but does not list it"
                 raise Unknown(f"{self.endpoint}: {name}: {problem}")
             if changes := differences(toxic, vars(added[toxic_name])):
-                raise Unknown(f"{self.endpoint}: {name}: the toxic {toxic_name} differs from the request: {changes}")
+                problem = f"the toxic {toxic_name} does not have the requested settings"
+                raise Unknown(f"{self.endpoint}: {name}: {problem}: {changes}")
 
     @contextmanager
     def _explain_errors(self, act: str) -> Iterator[None]:

@@ -180,7 +180,7 @@ def test_it_is_stopped_if_its_choice_cannot_be_read(account: Account, app: App) 
     with failing(account.world.server, "fis:ListExperimentResolvedTargets"):
         account.run(app)
         account.wait(app, 0)
-    assert "cannot check the selected resources" in result(app).reason
+    assert "cannot check which resources FIS selected" in result(app).reason
 
 
 @pytest.mark.parametrize(("before", "starts"), [("fis:TagResource", 0), ("fis:StartExperiment", 1)])

@@ -151,7 +151,7 @@ def test_a_toxic_that_makes_no_sense_is_refused(change: dict[str, Any], words: s
 @pytest.mark.parametrize(
     ("change", "answer", "words"),
     [
-        ({"attributes": {"latency": 0, "jitter": 0}}, None, "differs from the request: .*latency': 0"),
+        ({"attributes": {"latency": 0, "jitter": 0}}, None, "does not have the requested settings: .*latency': 0"),
         ({"toxicity": 0.5}, None, "toxicity 0.5 instead of 1"),
         ({"stream": "upstream"}, None, "stream 'upstream' instead of 'downstream'"),
         ({"name": "x"}, None, "does not list it"),

@@ -65,11 +65,11 @@ class Fis(Value):
     replaces: ClassVar[bool] = False
     unavailable: ClassVar[str] = BLAST_RADIUS
     restores: ClassVar[tuple[str, ...]] = ()
-    without_agent: ClassVar[str] = "FIS ends the experiment when its actions finish or a stop condition triggers"
+    without_agent: ClassVar[str] = "FIS ends the experiment when its actions finish or a stop condition is triggered"
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
-        "checked": "the resources that FIS may select, stored as concatenated short hashes",
+        "checked": "a string of short hashes, one for each resource that FIS is allowed to select",
         "databases": "the original primary of each database that FIS may select; omitted if there are no databases",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
@@ -212,7 +212,7 @@ class Fis(Value):
         try:
             wrong = self._wrong_choice(fault, start, experiment)
         except Forbidden as error:
-            wrong = f"cannot check the selected resources: {error}"
+            wrong = f"cannot check which resources FIS selected: {error}"
         if wrong:
             return Evidence(holds=False, detail=f"experiment {experiment.id}: {wrong}", ending=ABORTED)
         if start.chosen is None:

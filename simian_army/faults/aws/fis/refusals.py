@@ -65,7 +65,7 @@ def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
         yield "selects IAM roles by tag, so their opt-in status cannot be checked: list the roles in resourceArns"
     elif not target.is_bounded:
         how = f"add {fis.OPT_IN_TAGS[0]}=enabled to its resourceTags, or list the resources in resourceArns"
-        yield f"could select resources that did not opt in: {how}"
+        yield f"could select resources that have not opted in: {how}"
     for arn in target.resource_arns:
         if arn.split(":")[3:5] not in ([region, account], ["", account]):
             yield f"lists {one_line(arn, 200)}, which is not in account {account}, region {region}: remove the ARN"

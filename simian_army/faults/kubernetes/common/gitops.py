@@ -50,7 +50,7 @@ DEPLOYERS: Mapping[str, Deployer] = {
     "kapp-controller": Deployer(
         ("kapp.k14s.io", "kapp-controller"),
         "restores the field at the next reconciliation",
-        "set spec.paused on the App",
+        "set spec.paused to true on the App resource",
         manager="kapp",  # kapp-controller deploys with the kapp CLI
     ),
 }

@@ -84,7 +84,8 @@ def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) ->
         return UndoPatch([*unmark, *undo.operations], f"{undo.summary}, mark removed")
     operations = [*undo.operations, *marks.remove_about(obj)]
     if operations and (undo.certain or not (undo.operations or undo.blocked)) and not marks.is_marked(obj):
-        return UndoPatch([same_version(obj), *operations], f"{undo.summary}; the fault's annotation was already gone")
+        summary = f"{undo.summary}; the fault's annotation had already been removed"
+        return UndoPatch([same_version(obj), *operations], summary)
     return UndoPatch([], "")
 
 

@@ -94,7 +94,7 @@ def find_endpoint(workload: Workload, services: Iterable[Json], params: Json) ->
     if number is None:
         known = ", ".join(str(each["port"]) for _, each in ports)
         missing = maybe_quoted(str(port.get("targetPort")))
-        raise Refused(f"the workload's pods have no port {missing}; set --port to one of {known}")
+        raise Refused(f"the workload's pods have no port named {missing}; set --port to one of {known}")
     path = str(params.get("request") or "")
     if not path and (path := annotated_path(workload.obj, service)) and not is_path(path):
         raise Refused(f"the annotation {REQUEST} must contain only a path, such as /products")

@@ -48,7 +48,7 @@ ADVICE = {
     WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY: "Make the liveness probe check only the process, not its dependencies.",
     WeaknessId.CRASHES_WITHOUT_DEPENDENCY: "Handle connection errors: fail the request, keep running, and reconnect.",
     WeaknessId.NO_TIMEOUT: "Set connect and read timeouts on the client for this dependency.",
-    WeaknessId.NO_RECONNECT: "Discard a connection after an error and open a new one, or use a pool that does so.",
+    WeaknessId.NO_RECONNECT: "Replace failed connections, or use a connection pool that does so automatically.",
 }
 
 

@@ -76,7 +76,8 @@ class PodDesign(Value):
         for port in sorted(used_ports(template, self.endpoint) & {*dependency.ports}):
             if not _move_port(spec, dependency, port):
                 remedy = (
-                    f"put {dependency.name}:{port} in an environment variable, so that the test can change the port"
+                    f"pass {dependency.name}:{port} to the application in an environment variable, "
+                    "so that the test can substitute another port"
                 )
                 return replace(
                     dependency,

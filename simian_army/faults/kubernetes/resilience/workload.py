@@ -19,8 +19,8 @@ _DISKS = frozenset(
 )
 _NO_SURGE = (0, "0", "0%")
 _UNSUITABLE = {
-    "statefulset": "each StatefulSet pod has its own identity and storage, so an extra pod is unsafe",
-    "daemonset": "a DaemonSet is meant to run only one pod per node, so an extra pod is unsafe",
+    "statefulset": "each StatefulSet pod has its own identity and storage, so it is unsafe to add a test pod",
+    "daemonset": "a DaemonSet is meant to run only one pod per node, so it is unsafe to add a test pod",
 }
 
 

@@ -153,7 +153,7 @@ class RouteFault(KubernetesFault):
         conditions = routes.conditions()
         if not all(_is_current(condition, obj) for condition in conditions):
             return Evidence(
-                holds=False, detail=f"{in_place}; the status does not reflect the change yet", under_way=True
+                holds=False, detail=f"{in_place}; the target's status does not reflect the change yet", under_way=True
             )
         accepted = all(condition.get("status") != "False" for condition in conditions)
         said = ", ".join(f"{condition.get('type')} is {condition.get('status')}" for condition in conditions)
