@@ -109,7 +109,7 @@ class Kubernetes(Section):
     )
     labels: Mapping[str, str] = Field(
         default={},
-        description="Labels for every object that the agent or a fault creates.",
+        description="Labels to add to every object that the agent or a fault creates.",
         examples=["{cost-centre: shop}"],
     )
     annotations: Mapping[str, str] = Field(

@@ -155,7 +155,8 @@ class ProbeSection(Section):
     silenced: bool = Field(default=False, description="Include silenced alerts.")
     inhibited: bool = Field(default=False, description="Include inhibited alerts.")
     always_firing: Matcher | None = Field(
-        default=None, description="Matcher for an always-firing alert. The probe fails if that alert is not firing."
+        default=None,
+        description="Matcher for an alert that should always be firing. The probe fails if that alert is not firing.",
     )
     cloudwatch: Annotated[Names, BeforeValidator(to_list)] = Field(
         default=(), description="CloudWatch alarm names, or prefixes followed by `*`."

@@ -245,7 +245,7 @@ class MonkeyEntry(Section):
             wrong += [(key, "does not apply to the `resilience` monkey", hint) for key in unused]
         elif self.select.kinds and self.on == "kubernetes":
             why = "on Kubernetes, only the `resilience` monkey supports `kinds`"
-            wrong.append(("select.kinds", why, "to select pods by the kind of their workload, use `owners`"))
+            wrong.append(("select.kinds", why, "to select pods by workload kind, use `owners`"))
         if self.traffic and self.on != "kubernetes":
             wrong.append(
                 (

@@ -40,7 +40,7 @@ class SteadyStateSection(ProbeSection):
     workload: str = Field(
         default="",
         pattern=r"^([a-z0-9][a-z0-9-]*/[a-z0-9][a-z0-9.-]*)?$",
-        description="A Deployment, StatefulSet or DaemonSet that must be ready, as `NAMESPACE/NAME`.",
+        description="The `NAMESPACE/NAME` of a Deployment, StatefulSet or DaemonSet that must be ready.",
     )
     ready: Annotated[Amount, BeforeValidator(_parse_ready)] = Field(
         default=ALL, description="How many pods must be ready: `all`, a number or a percentage."

@@ -80,7 +80,7 @@ def _parse_item(key: str, value: object) -> WeightedFault:
     if unknown is not None:
         close = get_close_matches(str(unknown), _KEYS, n=1)
         hint = f"; did you mean {close[0]}?" if close else ""
-        raise ValueError(f"{key}: {unknown!r} is not one of {', '.join(_KEYS)}{hint}")
+        raise ValueError(f"{key}: unknown key {unknown!r} (valid keys: {', '.join(_KEYS)}){hint}")
     weight = value.get("weight", 1)
     if not isinstance(weight, int) or isinstance(weight, bool) or not 1 <= weight <= MAX_WEIGHT:
         raise ValueError(f"{key}.weight: {weight!r} is not an integer from 1 to {MAX_WEIGHT}")

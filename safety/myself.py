@@ -75,7 +75,7 @@ class OwnTask(Struct):
             raise PlatformError(f"the request to the task metadata endpoint failed: {error}") from error
         if arn := _task_in(reply.body):
             return arn
-        raise PlatformError(f"the task metadata endpoint returned {reply.status} without a TaskARN")
+        raise PlatformError(f"the task metadata endpoint's response (HTTP {reply.status}) has no TaskARN")
 
 
 def _task_in_url(url: str) -> str:

@@ -230,7 +230,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         instance(
             "security-group",
             "warning",
-            "The instance is not in a required security group.",
+            "The instance is missing a required security group.",
             expected.check_security_groups,
             facts=("SecurityGroups", "NetworkInterfaces"),
         ),

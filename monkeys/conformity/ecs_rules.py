@@ -35,7 +35,7 @@ def check_zones(target: Target) -> Problem | None:
         return None
     # No command is suggested, because updating the subnets would also replace the security groups.
     return Problem(
-        f"the service's tasks are all in {subnets[0]}, and therefore in one zone; add a subnet in another zone"
+        f"the service uses only {subnets[0]}, so all of its tasks run in one zone; add a subnet in another zone"
     )
 
 

@@ -55,7 +55,7 @@ def check_readiness(target: Target) -> Problem | None:
     found = f"no readiness probe on container{'s' * (len(without) > 1)} {', '.join(map(_name, without))}"
     if services == []:
         why = "no Service sends requests to the pods, so readiness affects only rollouts and drains"
-        return Problem(f"{found}; {why}; set readinessProbe on {where} if startup is slow", "", parts, "info")
+        return Problem(f"{found} ({why}); if startup is slow, set readinessProbe on {where}", "", parts, "info")
     probes = [
         {"name": _name(container), "readinessProbe": {"tcpSocket": {"port": port}}}
         for container in without
@@ -153,7 +153,7 @@ RULES = (
     Rule(
         "resource-requests",
         "warning",
-        "Without CPU and memory requests, nodes do not reserve capacity for a container.",
+        "Nodes do not reserve capacity for a container that has no CPU or memory requests.",
         check_requests,
         facts=(CONTAINERS, POD_RESOURCES, *ROLLOUT),
         kinds=ALL_WORKLOADS,

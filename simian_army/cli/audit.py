@@ -96,7 +96,7 @@ def audit(
             "--last",
             metavar="NUMBER",
             min=1,
-            help=f"Show only the newest NUMBER events. Defaults to {SHOWN:,}, or to all events with --json.",
+            help=f"Show only the last NUMBER events. Defaults to {SHOWN:,}, or to all events with --json.",
         ),
     ] = None,
     as_json: AsJson = False,
@@ -185,7 +185,7 @@ def print_events(
         return
     output.table(("seq", "at (UTC)", "phase", "run", "monkey", "what"), map(_row, events[-(last or SHOWN) :]))
     if last is None and len(events) > SHOWN:
-        output.note(f"Showing the newest {SHOWN} events. Use --last NUMBER to see more, or --json to see all.")
+        output.note(f"Showing the last {SHOWN} events. Use --last NUMBER to see more, or --json to see all.")
 
 
 def _newest(find: Callable[..., Iterator[AuditEvent]], count: int) -> list[AuditEvent]:

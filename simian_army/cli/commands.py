@@ -31,7 +31,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "ready": "Check whether a workload can be released now.",
         "audit": "Show the events in the ledger (the audit log).",
         "coverage": "Show which workloads have been tested and which have not.",
-        "report": "Report the results of a run, a game day or a period.",
+        "report": "Report the results of a run, a game day or a time period.",
         "conform": "Find workloads that would not survive a fault, and suggest fixes.",
         "suggest": "Generate a game day for one workload.",
         "judge": "Compare the metrics of a new release with those of the old one.",

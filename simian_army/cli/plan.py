@@ -148,7 +148,7 @@ def _look_ahead(fleet: Fleet, length: timedelta) -> UpcomingRuns:
 
 def _print(upcoming: UpcomingRuns) -> None:
     if upcoming.halt:
-        output.say(f"no fault will start: {halt_text(upcoming.halt)}", "red")
+        output.say(f"no faults will be injected: {halt_text(upcoming.halt)}", "red")
     if not upcoming.monkeys:
         output.say("the configuration has no monkeys, so no run is planned", "bold")
     explained: dict[str, str] = {}

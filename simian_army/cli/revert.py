@@ -54,7 +54,7 @@ def revert(
         str, typer.Argument(help="The ID of the run to revert. Use `simian status` to list runs with active faults.")
     ] = "",
     *,
-    every: Annotated[bool, typer.Option("--all", help="Revert the faults of all runs.")] = False,
+    every: Annotated[bool, typer.Option("--all", help="Revert all active faults.")] = False,
     force: Annotated[
         bool,
         typer.Option(

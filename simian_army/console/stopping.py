@@ -87,7 +87,7 @@ def _stop_namespace(visit: Visit) -> Answer:
     held = [intent for intent, _ in visit.context.ledger.open_faults() if IntentData.of(intent).is_held]
     runs = {intent.run for intent in held if namespace in namespaces_of(intent)}
     if not runs:
-        raise UsageError(f"no active fault to revert in the namespace {quoted(namespace)}")
+        raise UsageError(f"no active faults to revert in namespace {quoted(namespace)}")
     reverts = [in_background(partial(_revert, visit, run)) for run in sorted(runs)]
     answer = _answer([_result_of(revert.result) for revert in reverts], f"namespace {namespace}")
     keep_out = kubectl("annotate namespace {} {}", namespace, f"{HALT}=stop")

@@ -77,7 +77,7 @@ def conclude_metric(
     pairs = _pairs(metric, affected, unaffected, length)
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
-        alike = f", because the samples are correlated and every group of {length} counts as one sample"
+        alike = f", because the samples are correlated and every {length} consecutive samples count as one"
         reason = f"too few samples: found {len(differences)}, but need {FEWEST * length}{alike if length > 1 else ''}"
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)
@@ -108,7 +108,7 @@ def _describe_end(affected: Series, unaffected: Series) -> str:
     silent = next(number for number, value in enumerate(reversed(affected)) if is_number(value))
     if sum(map(is_number, unaffected[len(affected) - silent :])) < max(ENDED, ENDED_SHARE * len(affected)):
         return ""
-    return f"no data from the affected group in the last {silent} of {len(affected)} samples"
+    return f"the affected group stopped reporting: the last {silent} of its {len(affected)} samples are missing"
 
 
 def _pairs(metric: Metric, affected: Series, unaffected: Series, length: int) -> Pairs:

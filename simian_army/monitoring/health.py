@@ -78,7 +78,7 @@ def _reply(checks: Sequence[HealthCheck]) -> Reply:
 def _check_heartbeat(agent_status: AgentStatus) -> HealthCheck:
     age = agent_status.heartbeat_age()
     if age is None:
-        return HealthCheck("heartbeat", ok=True, value="this agent is not the leader, so it schedules no monkeys")
+        return HealthCheck("heartbeat", ok=True, value="this agent is not the leader, so it does not run monkeys")
     return HealthCheck(
         "heartbeat", ok=age < MAX_HEARTBEAT_AGE, value=f"{age:.1f} s ago (limit {MAX_HEARTBEAT_AGE:g} s)"
     )

@@ -105,7 +105,7 @@ class RecordScan(Value):
 def _why(held: HeldFault, history: FaultHistory) -> str:
     if history.status is FaultStatus.UNKNOWN:
         return f"the watchdog has a record of run {held.run.id}, but that run is not in the ledger"
-    return f"run {held.run.id} is recorded as {history.end_phase}, but its watchdog record still exists"
+    return f"the ledger lists run {held.run.id} as {history.end_phase}, but the watchdog still has a record of it"
 
 
 def _forged(record: CheckedRecord) -> LedgerWarning:

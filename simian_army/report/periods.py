@@ -227,7 +227,7 @@ def _always_denied(ledger: SqlLedger, since: datetime, tested: Container[str]) -
         if target.group is not None and not event.dry_run
     )
     denied = sorted(name for name in names if name not in tested)
-    return f" Not tested, because guards denied every fault: {join_first(denied, NAMED)}." if denied else ""
+    return f" Untested workloads (guards denied every fault): {join_first(denied, NAMED)}." if denied else ""
 
 
 def _unreadable(ledger: SqlLedger, since: datetime) -> str:

@@ -86,7 +86,7 @@ async def read_body(request: Request) -> bytes:
                 body += part[: MAX_REQUEST + 1 - len(body)]
             is_complete = True
     if len(body) > MAX_REQUEST:
-        raise HTTPException(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"the body exceeds the limit of {MAX_REQUEST} bytes")
+        raise HTTPException(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"the request body exceeds {MAX_REQUEST} bytes")
     if not is_complete:
         raise HTTPException(HTTPStatus.REQUEST_TIMEOUT, f"the request body was not received within {SEND_WITHIN:g} s")
     return body

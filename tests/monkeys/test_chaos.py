@@ -75,7 +75,10 @@ def test_the_fault_of_a_target_depends_on_the_seed_alone(seed: int, selected: li
         ({"params": [1]}, "params: [1] is not a mapping"),
         ({"faults": []}, "faults: must be a non-empty list of {fault: NAME, weight: N, params: {...}}, not []"),
         ({"faults": [DELETE, {}]}, "faults[1].fault: None is not the name of a fault kind"),
-        ({"faults": [{"fault": "exec", "wieght": 2}]}, "faults[0]: 'wieght' is not one of fault, weight, params; did you mean weight?"),
+        (
+            {"faults": [{"fault": "exec", "wieght": 2}]},
+            "faults[0]: unknown key 'wieght' (valid keys: fault, weight, params); did you mean weight?",
+        ),
         ({"faults": [{"fault": "exec", "weight": 0}]}, "faults[0].weight: 0 is not an integer from 1 to 1000000"),
         ({"faults": [{"fault": "exec", "params": 3}]}, "faults[0].params: 3 is not a mapping"),
         ({"faults": [DELETE], "fault": "exec"}, "faults: cannot be combined with `fault`; move `fault` into the `faults` list"),

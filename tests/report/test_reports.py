@@ -329,7 +329,7 @@ def test_a_period_names_the_workloads_that_were_refused_every_time(ledger: SqlLe
     earlier = [{"name": "pod shop/web-7", "id": "web-7", "verdicts": []}]
     recorder.record("second", Phase.DENIED, taken=0, drawn=[*denied, *earlier], spared=[], reports=False)
     assert read_period(ledger, NOON, recorder.clock.now(), "shop").summary == (
-        "0 of 1 tests failed. Not tested, because guards denied every fault: shop/Deployment/cart."
+        "0 of 1 tests failed. Untested workloads (guards denied every fault): shop/Deployment/cart."
     )
 
 

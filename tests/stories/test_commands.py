@@ -147,7 +147,7 @@ def test_audit_shows_the_newest_events_in_order(
         f"{newest - 1}",
         f"{newest}",
     ]
-    assert "the newest 2" in printed.err
+    assert "the last 2" in printed.err
 
 
 def test_rbac_prints_roles_for_all_faults_and_owners_of_pods_and_bindings_that_fit(

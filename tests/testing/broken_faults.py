@@ -181,7 +181,7 @@ class OverwritesOthers(ServiceCut):
         return DONE
 
 
-@fails("changed_meanwhile", "did not mention the conflict: 'reverted'")
+@fails("changed_meanwhile", "did not report the conflict: 'reverted'")
 class SilentAboutOthers(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         return replace(super().revert(fault, mark), detail="reverted")

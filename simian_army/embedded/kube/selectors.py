@@ -62,7 +62,7 @@ def _field(resource: Resource, part: str) -> Match:
         raise bad_request(f"invalid selector: '{part}'; can't understand '{part}'")
     key, sign, escaped_value = found.groups()
     if re.search(r"[\\=]", _ESCAPED.sub("", escaped_value)):
-        raise bad_request(f"invalid selector: '{part}'; can't understand '{escaped_value}'")
+        raise bad_request(f"invalid selector: '{part}'; the value contains an unescaped '=' or backslash")
     value = _ESCAPED.sub(r"\1", escaped_value)
     if key not in _selectable(resource):
         raise _unknown_field(resource, key)

@@ -128,7 +128,7 @@ class NodeTaint(KubernetesFault):
         key, value, effect = params["key"], params["value"], params["effect"]
         if not _KEY.fullmatch(key) or not _VALUE.fullmatch(value):
             raise Refused(
-                f"{cls.name}: {key}={value} is not a valid taint; its key and value must follow the rules for labels"
+                f"{cls.name}: {key}={value} is not a valid taint; its key and value must use Kubernetes label syntax"
             )
         prefix = key.partition("/")[0]
         if prefix.endswith(("kubernetes.io", "k8s.io")) and prefix not in _IGNORED_BY_AUTOSCALER:
@@ -182,7 +182,7 @@ def _remove_taint(node: Json, undo: Json) -> UndoPatch:
         return replace(
             release,
             summary="the taint was removed or changed by another user or controller, "
-            f"so it was left as is{release.summary}",
+            f"and that change was kept{release.summary}",
         )
     path = "/spec/taints" if len(taints) == 1 else f"/spec/taints/{index}"
     unchanged = {"op": "test", "path": f"/spec/taints/{index}", "value": taints[index]}

@@ -116,5 +116,5 @@ def _no_restart_reason(workload: Json) -> str:
     if 0 in (replicas, value_at(workload, ("status", "desiredNumberScheduled"))):
         return "the workload has no pods"
     if isinstance(replicas, int) and isinstance(partition, int) and partition >= replicas:
-        return f"a rollout would not replace any pods (partition: {partition})"
+        return f"a rollout would not replace any pods, because partition ({partition}) >= replicas ({replicas})"
     return ""

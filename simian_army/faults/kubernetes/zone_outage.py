@@ -62,7 +62,7 @@ class ZoneOutage(KubernetesFault):
         **NodeDrain.undo,
         "zone": "the name of the zone",
         "struck": "the target's identity, used to verify the signature in the fault's annotation",
-        "bearers": "the UIDs of all nodes that the fault cordons and annotates",
+        "bearers": "the UIDs of all nodes that the fault cordons and marks with its own annotation",
         "annotated": "for each autoscaler annotation, the nodes that already had it (as indexes into `bearers`)",
     }
     permissions = NodeDrain.permissions

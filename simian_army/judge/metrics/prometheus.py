@@ -142,7 +142,7 @@ def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, st
         raise UsageError(not_a_range) from None
     if response.status != "success" or response.warnings:
         problem = quoted(response.error or "; ".join(response.warnings or ()))
-        raise UsageError(f"{file} is a failed or partial Prometheus response ({problem}): run the query again")
+        raise UsageError(f"{file} contains a failed or partial Prometheus response ({problem}): run the query again")
     if response.data is None or not all(series.values for series in response.data.result):
         raise UsageError(not_a_range)
     if not response.data.result:

@@ -21,7 +21,7 @@ class ObjectReader(Protocol):
     """The listing methods that this module needs from the ``Kubernetes`` platform class."""
 
     def listed(self, kind: str) -> Mapping[str, Obj]:
-        """Return all objects of a cluster-wide kind, by uid."""
+        """Return all objects of a cluster-scoped kind, keyed by UID."""
         ...
 
     def list_namespace(self, kind: str, scope: str) -> Sequence[Obj]:

@@ -179,7 +179,7 @@ class ObjectLists:
                     break
                 if page.next == token:
                     raise PlatformError(
-                        f"{self.client.host}: {call}: pagination failed: the server repeated a continue token"
+                        f"{self.client.host}: {call}: pagination failed: the server sent a duplicate continue token"
                     )
                 token = page.next
         finally:

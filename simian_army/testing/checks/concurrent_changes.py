@@ -23,7 +23,7 @@ def check_changed_meanwhile(harness: FaultHarness) -> None:
     if _same_field_changed(held, changed):
         expect(
             result.detail != usual_detail,
-            f"another writer changed the same field, but the revert did not mention the conflict: {result.detail!r}",
+            f"another writer changed the same field, but the revert did not report the conflict: {result.detail!r}",
         )
 
 

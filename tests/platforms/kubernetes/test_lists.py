@@ -41,7 +41,7 @@ def test_a_list_without_an_end_is_an_error() -> None:
     def always_expired(request: Request) -> Reply:
         return status(410, "too old") if request.query.get("continue") else PAGES[""]
 
-    for answer, words in ((always_expired, "too old"), (lambda _: page([], "same"), "repeated a continue token")):
+    for answer, words in ((always_expired, "too old"), (lambda _: page([], "same"), "sent a duplicate continue token")):
         with serving(answer) as server, connected(server.url) as cluster:
             with pytest.raises(PlatformError, match=words):
                 cluster.finder.lists.all(LIST_PODS)

@@ -163,7 +163,7 @@ class Fis(Value):
         if fis.ROLE in types:
             yield "the injected API errors affect every workload that uses the IAM role, whether or not it opted in"
         if fis.FUNCTION in types:
-            yield "the experiment has no effect on functions without the FIS Lambda extension"
+            yield "the experiment affects a Lambda function only if the function has the FIS Lambda extension"
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         under_mark(self.port, fault, mark, lambda: self._begin(fault, mark))

@@ -75,7 +75,8 @@ class ZoneShift(Value):
         ),
         "max_percent": Param(
             int,
-            "maximum share of capacity (instances, nodes, or healthy targets per target group) in the shifted zone",
+            "shift traffic away from a zone only if it has at most this share of the instances, the nodes, or each "
+            "target group's healthy targets",
             default=50,
             least=1,
             most=100,

@@ -85,7 +85,7 @@ class ZoneChoice(Value):
         possible = [zone for zone in self.zones if not objections[zone]]
         if not possible:
             fullest = sorted(self.zones, key=self._count, reverse=True)
-            raise Refused(f"{self.target}: no zone can be shifted: {objections[fullest[0]]}")
+            raise Refused(f"{self.target}: cannot shift traffic away from any zone: {objections[fullest[0]]}")
         return min(possible, key=lambda zone: last_left.get(zone.id, 0.0))
 
     def _count(self, zone: Zone) -> int:

@@ -149,7 +149,9 @@ class DependencyLatency(ProxyFault):
         """
         host = value_at(service, _HOST)
         if value_at(service, ("spec", "type")) != "ExternalName" or not isinstance(host, str):
-            raise Refused(f"{fault.target} routes to pods, not to an external host; use the service-latency fault")
+            raise Refused(
+                f"{fault.target} routes to pods, not to an external host; use the service-latency fault instead"
+            )
         if host.rstrip(".").endswith(f".svc.{_domain(fault)}"):
             raise Refused(f"{fault.target} points to the Service {host}; use service-latency on that Service")
         if not self.port.proxy_pod_settings().allows(host):

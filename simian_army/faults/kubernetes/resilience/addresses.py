@@ -157,7 +157,7 @@ def find_dependencies(
     unique: dict[str, Dependency] = {}
     for dependency in found:
         unique.setdefault(dependency.name, dependency)
-    too_many = f"only {MAX_DEPENDENCIES} dependencies are tested per run; use --dependency to prioritize this one"
+    too_many = f"only {MAX_DEPENDENCIES} dependencies are tested per run; to include this one, use --dependency"
     return [
         each if number < MAX_DEPENDENCIES else Dependency(each.name, problem=too_many)
         for number, each in enumerate(unique.values())

@@ -126,7 +126,7 @@ class ResilienceTests(KubernetesFault):
             raise Refused(f"the port {quoted(port)} is not valid; use a number from 1 to 65535")
         for name, value in (fault.params.get("headers") or {}).items():
             if not _HEADER.fullmatch(f"{name}: {value}"):
-                raise Refused(f"the header {quoted(name)} is invalid; use the form 'Name: value' in printable ASCII")
+                raise Refused(f"the header {quoted(name)} is invalid; expected 'Name: value' (printable ASCII only)")
         for address in fault.params.get("dependencies") or ():
             if not (found := HOST_AND_PORT.fullmatch(address)) or int(found[2] or 1) > 65535:
                 raise Refused(f"the dependency {quoted(address)} must have the form HOST:PORT, such as cache:6379")

@@ -31,7 +31,7 @@ It stays in a VirtualService's ``managedFields`` even after the rollout has ende
 
 
 class VirtualServiceRoutes(Routes):
-    """The HTTP routes of a VirtualService. Redirects and direct responses have no fault field."""
+    """The HTTP routes of a VirtualService. Faults cannot be injected into routes that redirect or respond directly."""
 
     path: ClassVar[tuple[str, ...]] = ("spec", "http")
 
