@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class EarlierLedger(Value):
-    """The ledger that is being copied. ``file`` is the base path of its ``.head``, ``.lock`` and ``.spool`` files."""
+    """The ledger being copied. To find its auxiliary files, append ``.head``, ``.lock`` or ``.spool`` to ``file``."""
 
     ledger: SqlLedger
     url: str

@@ -58,7 +58,10 @@ def _check_agent(config: Path, path: str) -> dict[str, Any]:
 
     settings = read_config_for_reading(config).settings.observe
     if settings.at is None:
-        raise UsageError("`observe.listen` is not set, so the agent has no health endpoint; set it, or use --beat")
+        raise UsageError(
+            "`observe.listen` is not set, so the agent has no health endpoint; set it, "
+            "or use --beat to check the watchdog's heartbeat file instead"
+        )
     try:
         return _get(settings, path)
     except (HttpError, ValueError, LookupError, TypeError) as error:  # another program may be using the port

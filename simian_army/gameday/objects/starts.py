@@ -65,7 +65,7 @@ class Starts(Struct):
     _read_to: int = 0
 
     def read(self) -> list[Start]:
-        """Update the index from the ledger, and return any new attempts to start a game day.
+        """Read new ledger rows, and return any new attempts to start a game day.
 
         Raises:
             LedgerError: the ledger cannot be read.

@@ -34,10 +34,10 @@ ROUTES: Mapping[str, type[Routes]] = {
 class RouteFault(KubernetesFault):
     """Delay requests or return errors, in an Istio mesh or an Envoy Gateway.
 
-    - Adds the fault to every HTTP or gRPC route of the resource, except a VirtualService's redirects and direct
+    - Adds the fault to every HTTP or gRPC route of the target, except a VirtualService's redirects and direct
       responses. Needs no proxy pods.
-    - Takes effect once the resource has been updated and its status shows no error. No requests are measured.
-    - The pods behind the routes must have opted in. Their callers cannot be detected, so they are not checked.
+    - Takes effect once the target is updated and its status shows no error. This is not verified with real traffic.
+    - The pods behind the routes must have opted in. Callers cannot be detected, so their opt-in is not checked.
     - See [side effects and restrictions](../guides/latency.md#requests-in-a-mesh-or-gateway).
     """
 
