@@ -247,7 +247,7 @@ def test_a_server_that_fails_half_way_never_passes(tmp_path: Path, broken: Answe
     with serving(answer) as server:
         done = compare_versions(server.url, tmp_path)
     assert done.returncode == UNCLEAR
-    assert "inconclusive: errors: the affected group stopped reporting" in done.stdout
+    assert "inconclusive: errors: no data from the affected group" in done.stdout
 
 
 @pytest.mark.parametrize(

@@ -109,7 +109,7 @@ def test_a_zone_is_left_only_if_the_others_can_take_over(world: ZonalWorld, aws:
     assert "the resource has no capacity in eu-west-1a" in refusal(aws, "most", zone=A)
     assert prepared(aws, "most").undo == {"zone": C}
     assert prepared(aws, "most", zone=B, max_percent=67).undo == {"zone": B}
-    assert "can be shifted: all healthy targets of target group one are in" in refusal(aws, "one", max_percent=100)
+    assert "from any zone: all healthy targets of target group one are in" in refusal(aws, "one", max_percent=100)
 
 
 def test_each_target_group_must_do_without_the_zone(world: ZonalWorld, aws: Aws) -> None:
