@@ -99,7 +99,10 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (
         with_policies(policy("front", WEB, ingress=[{}])),
-        "front restricts access.* add a NetworkPolicy .* for pods labelled app.kubernetes.io/managed-by=simian-army",
+        (
+            "front restricts access.* add a NetworkPolicy "
+            "with the same ingress rules for pods labelled app.kubernetes.io/managed-by=simian-army"
+        ),
     ),
     (
         with_policies(policy("out", {}, egress=[{"ports": [{"port": 53}]}])),

@@ -93,7 +93,11 @@ def test_what_an_admission_policy_may_say_a_rule_may_say(expression: str) -> Non
         ("isSorted(object.spec.ports)", "column 1: isSorted is called incorrectly", "use VALUE.isSorted()"),
         ("object.l.contains(80)", "column 18: found no matching overload for 'contains'", "use VALUE in LIST"),
         ("object.spec.x.int() > 2", "column 15: int is called incorrectly", "use int(VALUE)"),
-        ("math.greatest(1, 2, 3) > 2", "column 1: math.greatest does not accept these arguments", "as one list"),
+        (
+            "math.greatest(1, 2, 3) > 2",
+            "column 1: math.greatest does not accept these arguments",
+            "pass them as one list",
+        ),
         ("math.sqrt(4.0) > 1.0", "column 1: unknown function math.sqrt", "available: math.abs, "),
         ("size(object.metadata)", "the expression must evaluate to a bool, not int", "add a comparison"),
         (

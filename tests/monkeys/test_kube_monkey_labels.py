@@ -64,7 +64,9 @@ def test_labels_of_the_workload_come_before_those_of_its_pods() -> None:
     old_pod = labels("1", "kill-all")
     assert select(pods(labels("7"), old_pod)) == (Pace(7), 1)
     assert select(pods(ENROLLED, old_pod)) == (Pace(1), 4)
-    assert "nor its workload has the label kube-monkey/mtbf" in str(select(pods(ENROLLED, namespace=labels("1")))[0])
+    assert "neither the pod nor its workload has the label kube-monkey/mtbf" in str(
+        select(pods(ENROLLED, namespace=labels("1")))[0]
+    )
 
 
 @pytest.mark.parametrize(

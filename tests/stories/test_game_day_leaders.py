@@ -125,7 +125,7 @@ def test_a_day_is_not_taken_over_from_a_leader_that_cannot_be_seen(shop: Shop, m
     shop.configure(EVICT_PODS)
     with leading_day(shop, ASKING, EVICT) as team:
         team.waits(2)
-        with pytest.raises(UsageError, match="may still be running"):
+        with pytest.raises(UsageError, match="started from the same file, may still be running"):
             gameday(shop.folder / "day.yaml", config=shop.config)
 
 
