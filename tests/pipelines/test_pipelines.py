@@ -208,6 +208,11 @@ def job(name: str, **changed: Any) -> dict[str, Any]:
     return found | changed
 
 
+def test_gitlab_examples_share_one_setup():
+    setup, pipeline = yaml.safe_load(TEST_GITLAB), yaml.safe_load(GITLAB)
+    assert (pipeline["include"], pipeline["variables"]) == (setup["include"], setup["variables"])
+
+
 def reports(name: str) -> dict[str, str]:
     """The files that GitLab reads after a job."""
     found: dict[str, str] = extended(job(name), yaml.safe_load(JOBS.read_text()))["artifacts"]["reports"]
