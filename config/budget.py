@@ -101,7 +101,7 @@ class MonkeyBudget(Section):
     )
     due_after: DueAfter = Field(
         default=None,
-        description="Prioritize opted-in groups (such as Deployments) that have had no fault for this long.",
+        description="Prioritize opted-in groups (such as Deployments) that have gone this long without a fault.",
     )
 
 
@@ -114,7 +114,7 @@ class FleetBudget(MonkeyBudget):
     max_percent: MaxPercent = 34
     cooldown: Annotated[Gap | None, BeforeValidator(_parse_cooldown)] = timedelta(hours=1)
     workdays: Annotated[Days, AfterValidator(_require_days)] = Field(
-        default=MON_TO_FRI, description="Working days of the week."
+        default=MON_TO_FRI, description="Days of the week that count as working days."
     )
     holidays: HolidaysSection | None = Field(
         default=None, description="Public holidays, which do not count as working days."

@@ -45,7 +45,7 @@ class ComparisonSection(JudgeSection):
     at_least: Duration = Field(
         default=timedelta(minutes=4),
         ge=timedelta(0),
-        description="How long metrics must be collected before the verdict can be `pass`.",
+        description="How long to collect metrics before a comparison can pass.",
     )
     last: Duration = Field(default=timedelta(hours=1), description="How far back to look when comparing metrics.")
     timeout: Duration | None = Field(

@@ -59,8 +59,8 @@ class ObjectStep(Section):
     expect: Literal["injected", "denied", "any"] = Field(
         default="injected",
         description=(
-            "Expected outcome. With `injected`, the fault must be injected and the run must pass. "
-            "With `denied`, a safety guard must deny the fault. `any` accepts either outcome."
+            "Expected outcome: `injected` (the fault is injected and the run passes), `denied` (a safety guard "
+            "denies the fault), or `any` (either is accepted)."
         ),
     )
     probes: tuple[Name, ...] = Field(

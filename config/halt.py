@@ -17,7 +17,7 @@ class HaltSection(Section):
     file: str = Field(
         default="simian.halt",
         min_length=1,
-        description="Faults are halted while this file exists. The path is relative to the configuration file.",
+        description="Fault injection is halted while this file exists. The path is relative to the configuration file.",
     )
     namespace: str = Field(
         default="",

@@ -87,7 +87,7 @@ class Immune(Section):
         default=None,
         gt=timedelta(0),
         le=LONGEST,
-        description="How long to watch the steady state after a run's last fault.",
+        description="How long to keep monitoring the steady state after the last fault in a run.",
     )
     after_rollout: Duration | None = Field(
         default=None,

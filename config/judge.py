@@ -48,8 +48,8 @@ class JudgeMetric(Section):
         default={},
         examples=["{InstanceId: $members}"],
         description=(
-            "The CloudWatch metric's dimensions; list all of them. Use `$members` in place of the pod or instance "
-            "name. The metric is read for each pod or instance, then averaged."
+            "All dimensions of the CloudWatch metric. Use `$members` as a placeholder for the pod or instance name. "
+            "Values are averaged across the pods or instances."
         ),
     )
     statistic: str = Field(
@@ -71,9 +71,9 @@ class JudgeMetric(Section):
         default=FATAL,
         examples=["5x"],
         description=(
-            "How much worse this metric must be to fail the comparison on its own. For example, `5x` requires "
-            "statistical confidence that it is more than five times worse than in the control group. "
-            "Does not apply to `info` metrics."
+            "Regression factor at which this metric alone fails the comparison. With `5x`, the comparison fails if "
+            "the metric is significantly more than five times worse than in the control group. Ignored for `info` "
+            "metrics."
         ),
     )
     limit: float | None = Field(
@@ -93,7 +93,8 @@ class JudgeMetric(Section):
     )
     group: str = Field(
         default="",
-        description="Metrics in the same group count as one in the score. By default, each metric counts separately.",
+        description="Metrics in the same group are scored together, as a single metric. By default, each metric counts "
+        "separately.",
     )
     required: bool = Field(
         default=True,
@@ -131,7 +132,7 @@ class JudgeMetric(Section):
         elif not any(MEMBERS in value for value in self.dimensions.values()):
             yield (
                 "dimensions",
-                "one dimension must be set to $members to distinguish the affected group from the control group",
+                "one dimension must have the value $members, so that each group can be queried separately",
                 "use a setting such as {InstanceId: $members}",
             )
 

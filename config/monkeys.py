@@ -65,7 +65,10 @@ def announcement_mistakes(monkey: Any) -> Iterator[tuple[str, str, str]]:
         why = "a manual run cannot be announced in advance"
         yield "announce", why, "set `every`, `cron` or `mtbf` in `schedule`, or remove `announce`"
     if monkey.approval:
-        why = "a fault that requires approval cannot be announced, because its start time is unknown"
+        why = (
+            "`announce` cannot be combined with `approval`, because the start time depends on when the fault is "
+            "approved"
+        )
         yield "announce", why, "remove either `announce` or `approval`"
 
 
@@ -104,7 +107,7 @@ class EachGroup(Section):
         wrong = []
         if monkey.schedule.mtbf is not None:
             hint = "use `schedule.every` or `schedule.cron` instead of `schedule.mtbf`"
-            wrong.append(("schedule.mtbf", "`each_group.mean` already sets the time between faults", hint))
+            wrong.append(("schedule.mtbf", "the time between faults is already set by `each_group.mean`", hint))
         if monkey.schedule.after is not None:
             why = "`each_group` cannot be combined with runs triggered by rollouts"
             wrong.append(
@@ -127,7 +130,7 @@ class EachGroup(Section):
             wrong.append(
                 (
                     "budget.cooldown",
-                    "`each_group.min` already sets this monkey's cooldown",
+                    "this monkey's cooldown is already set by `each_group.min`",
                     "remove `budget.cooldown` or `each_group`",
                 )
             )
@@ -189,7 +192,8 @@ class Segment(Section):
         description="Percentage of groups (such as Deployments) to include. The same groups are selected in every run.",
     )
     salt: str = Field(
-        default="", description="Arbitrary string. Change it to make `percent` select a different set of groups."
+        default="",
+        description="Seed for the `percent` selection. Change this string to select a different set of groups.",
     )
 
     @model_validator(mode="after")

@@ -83,7 +83,7 @@ def try_to_create(plugin: Plugin, arguments: Mapping[str, Any], on: str = "") ->
     except Exception as error:  # noqa: BLE001 - a plug-in may raise anything: it is one mistake in the configuration, not a traceback
         return None, [("", f"{plugin.name} cannot be created: {type(error).__name__}: {error}", "")]
     lacks = missing_members(created, Monkey) if plugin.kind == "monkey" else []
-    message = f"{plugin.name} does not implement the simian_army.Monkey protocol: missing {', '.join(lacks)}"
+    message = f"{plugin.name} does not implement the simian_army.Monkey protocol: it is missing {', '.join(lacks)}"
     return created, [("", message, "")] if lacks else []
 
 

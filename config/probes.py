@@ -242,7 +242,7 @@ class ProbeSection(Section):
             yield "", "the alert matchers are missing", "use a setting such as matchers: ['severity=\"page\"']"
         yield from self._check_login(kind)
         if self.always_firing and self.always_firing.names:
-            yield "always_firing", "this matcher cannot depend on the fault's target", "remove the $ placeholders"
+            yield "always_firing", "this matcher must be the same for every target", "remove the $ placeholders"
 
     def _check_login(self, kind: str) -> Iterator[tuple[str, str, str]]:
         return login_mistakes(kind, self.url, self.bearer, self.headers, self.sigv4)

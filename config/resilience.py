@@ -35,7 +35,7 @@ class ResilienceSection(Section):
         default=_DEFAULT.drain,
         ge=_SECOND,
         le=timedelta(seconds=50),
-        description="In the shutdown test, how long a pod must keep serving requests after it is deleted.",
+        description="How long a pod must keep serving requests after deletion to pass the shutdown test.",
     )
     hang: Duration = Field(
         default=_DEFAULT.hang,

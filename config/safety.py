@@ -105,7 +105,7 @@ class ForeignLabel(Section):
         wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
         if tool and wider:
             message, hint = (
-                f"{self.key} cannot enable this fault: it is an opt-in for {tool}, which only kills pods",
+                f"{self.key} cannot enable this fault: it belongs to {tool}, so it allows only faults that kill pods",
                 f"use only {', '.join(POD_KILLS)}",
             )
             raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
@@ -210,7 +210,10 @@ def _check_policies(patterns: Names) -> Names:
 def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
     """Explain why the rule ``name`` is not allowed in ``safety.conformity``, as (message, suggestion)."""
     if name in known:
-        return f"rule {name} only reports on past faults, and cannot be a requirement for new ones", "remove it"
+        return (
+            f"rule {name} cannot be required before a fault, because it checks the results of earlier faults",
+            "remove it",
+        )
     return f"unknown conformity rule {name}", suggest_or_list(name, known)
 
 
@@ -241,7 +244,7 @@ class Safety(Section):
     )
     quorum: Quorum = optional_section("How many pods or instances in each group must stay healthy.")
     max_stuck: int = Field(
-        default=3, ge=1, description="Block new faults while at least this many faults are stuck (cannot be reverted)."
+        default=3, ge=1, description="Block new faults once this many faults are stuck (could not be reverted)."
     )
     recovery_limit: Duration = Field(
         default=timedelta(minutes=5),

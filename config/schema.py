@@ -206,9 +206,9 @@ class MonkeyEntry(Section):
     traffic: bool = Field(
         default=False,
         description=(
-            "If true, send test traffic to each affected workload's Service. Repeated errors fail the run. The test "
-            "only opens TCP connections, unless the workload's `simian-army/request` annotation specifies a URL path "
-            "for HTTP requests. Kubernetes only."
+            "If true, send test traffic to each affected workload's Service. Repeated errors fail the run. Sends "
+            "HTTP requests if the workload's `simian-army/request` annotation specifies a path; otherwise, only "
+            "opens TCP connections. Kubernetes only."
         ),
     )
     judge: JudgeSection | None = Field(
@@ -314,8 +314,8 @@ class Settings(Section):
         pattern=r"^[a-z0-9][a-z0-9-]{0,39}$",
         examples=["shop-eu"],
         description=(
-            "Unique name of this fleet (Simian Army installation). Included in events, and in the marks (annotations "
-            "or tags) that faults put on their targets."
+            "Unique name of this fleet (Simian Army installation). Included in events, and in the annotations or "
+            "tags added to fault targets."
         ),
     )
     dry_run: bool = Field(
@@ -332,8 +332,8 @@ class Settings(Section):
     key: SecretStr = Field(
         examples=["${file:simian.key} (for a new fleet, generate the key with `openssl rand -hex 32`)"],
         description=(
-            "Secret of at least 16 characters, used to sign the ledger, watchdog records, and the marks (annotations "
-            "or tags) that faults put on their targets."
+            "Secret of at least 16 characters, used to sign the ledger, watchdog records, and the annotations or "
+            "tags added to fault targets."
         ),
     )
     seed: str = Field(default="", description="Seed for all random choices. Defaults to a value derived from `key`.")
@@ -365,7 +365,7 @@ class Settings(Section):
     console: ConsoleSection = optional_section("The web console.")
     serve: Serve = optional_section("The HTTP API for rollout tools and pipelines.")
     comparisons: Mapping[str, ComparisonSection] = Field(
-        default={}, description="Named canary comparisons whose verdicts are served by the HTTP API."
+        default={}, description="Canary comparisons to serve through the HTTP API, keyed by name."
     )
 
     def is_dry_run(self, monkey: str) -> bool:

@@ -53,7 +53,7 @@ class SteadyStateSection(ProbeSection):
             "and `max`."
         ),
     )
-    dimensions: Mapping[str, str] = Field(default={}, description="Dimensions of the CloudWatch metric. List them all.")
+    dimensions: Mapping[str, str] = Field(default={}, description="All dimensions of the CloudWatch metric.")
     statistic: str = Field(
         default="Average", pattern=r"^\S.*$", description="Per-minute statistic to use, such as `Sum` or `p99`."
     )
@@ -75,8 +75,8 @@ class SteadyStateSection(ProbeSection):
         ge=0,
         le=100,
         description=(
-            "For `http`, how many requests to send per second (2 to 100) in the 30 s after each injection or revert. "
-            "If set to 0, one request is sent every 2 s throughout the run."
+            "For `http`, the number of requests per second (2 to 100) to send for 30 s after a fault is injected or "
+            "reverted. Set to 0 to send just one request every 2 s."
         ),
     )
     recovers_within: Duration | None = Field(
@@ -84,8 +84,9 @@ class SteadyStateSection(ProbeSection):
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "How soon the probe must pass again after the fault ends. A momentary fault, such as a pod eviction, "
-            "ends as soon as it is injected. If this field is set, a failing probe does not end the fault early."
+            "How soon the probe must pass again after the fault ends. For a one-off action such as a pod eviction, "
+            "the time is counted from the injection. If this field is set, a failing probe does not end the fault "
+            "early."
         ),
     )
     tolerated: bool = Field(

@@ -79,11 +79,7 @@ class BlackoutGuard(Value):
             )
             end, until = self._end(now, windows)
             reason = f"{local} is in the blackout {listed}, so faults are denied until {until}"
-            text = (
-                f"wait until {until}"
-                if end
-                else "the blackout does not end in the foreseeable future: shorten or remove it"
-            )
+            text = f"wait until {until}" if end else "the blackout has no foreseeable end: shorten or remove it"
             fix = Fix("wait", text, "safety.blackouts", until=end)
             keys = (f"calendars.{w.name}" if isinstance(w, NamedCalendar) else "safety.blackouts" for w in blackouts)
             key = ", ".join(dict.fromkeys(keys))

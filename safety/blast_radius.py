@@ -42,7 +42,9 @@ class BlastRadiusGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Check that everything the fault harms has opted in. Deny if the blast radius is unknown."""
         if scene.blast_radius is None:
-            fix = Fix("command", "allow the agent to list the pods that the fault may affect", value=simian("rbac"))
+            fix = Fix(
+                "command", "grant the agent permission to list the pods that the fault may affect", value=simian("rbac")
+            )
             return Verdict(self.name, allowed=False, reason="the fault's blast radius is unknown", fix=fix)
         harmed = [other for other in scene.blast_radius if is_harmed(other)]
         if not harmed:
@@ -60,9 +62,7 @@ class BlastRadiusGuard(Value):
             return Verdict(self.name, allowed=True, reason=f"all other affected targets ({len(harmed)}) have opted in")
         refusals.sort(key=lambda refusal: refusal[1].guard != "protected")  # protected first: no label can fix that
         (first, verdict), rest = refusals[0], [other for other, _ in refusals[1:]]
-        count = (
-            f"the fault also affects {counted(len(harmed), 'other target')}, and {len(refusals)} of them did not opt in"
-        )
+        count = f"the fault also affects {counted(len(harmed), 'other target')}, and {len(refusals)} did not opt in"
         reason = f"{count}, namely {first}: {verdict.reason}{f'; and {_summary(rest)}' if rest else ''}"
         fix = CHOOSE_ANOTHER if verdict.guard == "protected" else _fix_for(scene.fault.target, refusals)
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)

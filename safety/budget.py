@@ -267,7 +267,10 @@ class BudgetCounter(Value):
         if places is None:
             fix = f"remove {name}"
             if target.platform == "kubernetes" and kind in LABELS:
-                fix = f"add the label {LABELS[kind]} to the target's node and allow the agent to list nodes, or {fix}"
+                fix = (
+                    f"add the label {LABELS[kind]} to the target's node and grant the agent permission to list nodes, "
+                    f"or {fix}"
+                )
             return self._result(name, f"the {kind} of {target} is unknown", room=False, fix=fix)
         if not places:
             return self._not_applicable(name, kind)
@@ -413,7 +416,7 @@ class BudgetCounter(Value):
         return self._result("cooldown", f"{text}, {until}", room=False)._replace(fix=fix)
 
     def _unknown_size(self, name: str, where: Place) -> Count:
-        fix = f"allow the agent to list {plural(self._kind)}, or remove {name}"
+        fix = f"grant the agent permission to list {plural(self._kind)}, or remove {name}"
         return self._result(name, f"the number of {plural(self._kind)} {where} is unknown", room=False, fix=fix)
 
     def _not_applicable(self, name: str, kind: str) -> Count:

@@ -59,7 +59,7 @@ class IdentityGuard(Value):
             return self._denied(f"connected to {identity.platform}, but the target is on {platform}")
         if identity.embedded:
             return Verdict(
-                self.name, allowed=True, reason=f"not applicable: {identity.endpoint} is a built-in simulator"
+                self.name, allowed=True, reason=f"not applicable: {identity.endpoint} is a simulated platform"
             )
         server = self.servers.get(platform, "")
         if server and not is_same_server(identity.endpoint, server):

@@ -307,7 +307,9 @@ def _where(kind: str, name: str) -> str:
 @lru_cache(maxsize=4096)
 def _unreadable(kind: str, name: str) -> Verdict:
     reason = f"cannot check for {OPT_OUT}: the labels of {kind} {name} cannot be read"
-    return Verdict(GUARD, allowed=False, reason=reason, fix=Fix("other", f"allow the agent to read {kind} {name}"))
+    return Verdict(
+        GUARD, allowed=False, reason=reason, fix=Fix("other", f"grant the agent permission to read {kind} {name}")
+    )
 
 
 @lru_cache(maxsize=64)
@@ -384,7 +386,7 @@ def _consent_by_name(platform: str, name: str, patterns: tuple[str, ...], *, own
         return Verdict(GUARD, allowed=False, reason=f"{name} is excluded by the pattern {excluding} in {key}", fix=fix)
     matching = next((pattern for pattern in patterns if pattern[:1] != "!" and fnmatchcase(name, pattern)), "")
     if matching and own and name not in patterns:
-        reason = f"this fault requires {name} to be listed by name in {key}, not just matched by {matching}"
+        reason = f"{name} matches {matching}, but this fault requires its exact name to be listed in {key}"
         return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
     if matching:
         return Verdict(GUARD, allowed=True, reason=f"{name} matches {matching} in {key}")

@@ -14,8 +14,8 @@ from simian_army.safety.probes.probe import ConfiguredProbe, Prober, ProbeReques
 FIX = Fix("wait", "wait until the probe passes again")
 FIX_JUDGE = Fix(
     "other",
-    "if missing data should count as zero, add `missing: 0` to the metric in judge.metrics; "
-    "if the affected and control groups differ before the fault, set judge.control to a comparable group",
+    "to treat missing data as zero, add `missing: 0` to the metric in judge.metrics. If the groups already differ "
+    "before the fault, choose a different control group with judge.control",
 )
 
 CompareGroups: TypeAlias = Callable[[Fault, Sequence[Target]], str]

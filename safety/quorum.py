@@ -164,7 +164,7 @@ class QuorumGuard(Value):
             return self._check_reach(scene)
         if stopped != TARGET:
             reason = (
-                f"cannot determine what the {kind} fault would take down "
+                f"cannot determine what the {kind} fault would make unavailable "
                 f"(its `unavailable` option is {stopped or 'not set'})"
             )
             return self._verdict("", [Refusal(reason, Fix("other", f"set `unavailable` in the {kind} plug-in"))])
@@ -255,7 +255,9 @@ class QuorumGuard(Value):
         if health.whole is None:  # the group's desired size is unknown
             if self.keep.number or self.spare_lone or self.whole:
                 rule = f"`{simian('rbac --owner GROUP/RESOURCE')}` prints the RBAC rule"
-                fix = Fix("other", f"allow the agent to read the desired replica count of the pod's owner ({rule})")
+                fix = Fix(
+                    "other", f"grant the agent permission to read the desired replica count of the pod's owner ({rule})"
+                )
                 yield Refusal(health.detail, fix)
             return
         if self.spare_lone and health.wanted <= 1:
@@ -271,8 +273,8 @@ class QuorumGuard(Value):
             )
         if self.whole and count.missing > 0:
             missing = (
-                f"{count.missing} {'is' if count.missing == 1 else 'are'} missing for reasons other than an injected "
-                "fault"
+                f"{count.missing} {('is' if count.missing == 1 else 'are')} missing for reasons unrelated to fault "
+                "injection"
             )
             yield Refusal(f"{health.detail}, and {missing} (safety.quorum.whole)", MISSING)
         if self.whole and health.moving:

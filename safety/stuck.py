@@ -16,11 +16,11 @@ from simian_army.safety.budget import in_group
 LISTED = 5
 """The maximum number of faults listed in a denial message. The rest appear as a count."""
 
-NONE_STUCK = Verdict("stuck", allowed=True, reason="no fault is stuck after a failed revert")
+NONE_STUCK = Verdict("stuck", allowed=True, reason="there are no stuck faults (faults that could not be reverted)")
 
 
 class StuckGuard(Value):
-    """Deny a fault if an earlier one of the same type, or in the same group, is stuck (cannot be reverted).
+    """Deny faults while an earlier fault of the same type, or in the same group, is stuck (cannot be reverted).
 
     All faults are denied if the number of stuck faults reaches ``most``, or if a stuck fault's type is unknown.
     """
@@ -49,13 +49,16 @@ class StuckGuard(Value):
         same_group = [attempt for attempt in in_group(scene, stuck) if attempt not in same_kind]
         related = [*same_kind, *same_group]
         if not related:
-            reason = f"not applicable: no stuck fault is of the same kind or on the same workload; {_describe(stuck)}"
+            reason = (
+                "not applicable: the faults that could not be reverted are of other kinds and on other workloads; "
+                f"{_describe(stuck)}"
+            )
             return Verdict(self.name, allowed=True, reason=reason)
         return self._denied(_describe(related), related[0], final=False)
 
     def _denied(self, reason: str, first: Attempt, *, final: bool) -> Verdict:
         close = simian("revert {} --force --reason TEXT", first.run)
-        fix = Fix("command", "repair the target manually, then close the fault in the ledger", value=close)
+        fix = Fix("command", "repair the target manually, then mark the fault as closed", value=close)
         return Verdict(
             self.name, allowed=False, reason=reason, final=final, fix=fix, key="safety.max_stuck" if final else ""
         )

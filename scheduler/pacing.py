@@ -115,8 +115,8 @@ class Pacing(Value):
         shortest_mean = firing_days.mean_gap(1.0, pace.least)
         if shortest_mean > pace.mean * (1 + TOLERANCE):
             return (
-                f"`mean` is too short: given the schedule and the `min` setting, each workload can be targeted "
-                f"at most once every {shortest_mean:.3g} {days}"
+                "`mean` is too short: the schedule and `min` allow at most one fault per workload every "
+                f"{shortest_mean:.3g} {days}"
             )
         return ""
 

@@ -45,7 +45,8 @@ def check_balancer_zones(target: Target) -> Problem | None:
         return None
     return Problem(
         f"instances in {', '.join(without)} receive no traffic, because the group's load balancer is not enabled "
-        "there; add a subnet for each missing zone. Pass the existing subnets too, or set-subnets will remove them",
+        "there; add a subnet for each missing zone. Include the existing subnets, because set-subnets replaces the "
+        "whole list",
         aws(
             "elbv2 set-subnets --load-balancer-arn ARN --subnets EXISTING_SUBNETS NEW_SUBNET --region {}",
             _region(target),
@@ -217,7 +218,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         instance(
             "instance-age",
             "info",
-            "The instance was launched long ago, so there is no recent evidence that it can be replaced.",
+            "The instance has not been replaced for a long time, so replacing it may no longer work.",
             expected.check_age,
             facts=("ageDays",),
         ),

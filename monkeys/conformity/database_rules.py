@@ -64,7 +64,7 @@ RULES = (
     Rule(
         "database-parameters",
         "warning",
-        "A failover would apply pending parameter changes at an unplanned time.",
+        "Parameter changes are pending, and a failover could apply them unexpectedly.",
         check_parameters,
         kinds=("database",),
         platform="aws",

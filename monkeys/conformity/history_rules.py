@@ -36,7 +36,7 @@ def check_last_fault(target: Target) -> Problem | None:
     for fault in history.faults if history else ():
         if fault.outcome == "bad" and fault.kind not in clean:
             return Problem(
-                f"the workload failed a test ({describe_fault(fault)}) and has not passed one of that kind since; "
+                f"the workload failed a test ({describe_fault(fault)}) and has not passed that kind of test since; "
                 "fix the cause and inject the fault again",
                 simian("report {}", fault.run),
             )

@@ -54,7 +54,7 @@ def check_readiness(target: Target) -> Problem | None:
     where = "these containers" if len(without) > 1 else "this container"
     found = f"no readiness probe on container{'s' * (len(without) > 1)} {', '.join(map(_name, without))}"
     if services == []:
-        why = "no Service sends requests to the pods, so readiness affects only rollouts and drains"
+        why = "no Service routes traffic to the pods, so readiness affects only rollouts and drains"
         return Problem(f"{found} ({why}); if startup is slow, set readinessProbe on {where}", "", parts, "info")
     probes = [
         {"name": _name(container), "readinessProbe": {"tcpSocket": {"port": port}}}

@@ -133,7 +133,9 @@ class HaltReader(Struct):
         with self._lock:
             hangs = state.under_way is not None and bool(state.trouble(reading.begun)[0])
             if self._closed or hangs:  # do not pile up threads on a hung source
-                reading.error = "halt checks have been shut down" if self._closed else state.trouble(reading.begun)[0]
+                reading.error = (
+                    "cannot check for a halt during shutdown" if self._closed else state.trouble(reading.begun)[0]
+                )
                 reading.done.set()
                 return reading
             if watched:
@@ -160,11 +162,11 @@ class HaltReader(Struct):
                 self.clock.wait(reading.done, deadline - self.clock.monotonic())
 
     def _unknown_halt(self, source: HaltSource, why: str, scopes: frozenset[str]) -> Halt:
-        reason = f"{source.where} cannot be read, so faults are halted as a precaution: {why}"
+        reason = f"{source.where} cannot be read, so fault injection is halted as a precaution: {why}"
         place = ", ".join(sorted(scopes)) if source.platform else ""
-        advice = "restore read access so that Simian Army can check whether a halt is set"
+        advice = "restore read access so that Simian Army can check whether a halt is in effect"
         if not isinstance(source, BrokenSource):  # a placeholder has no command that could be run
-            advice += f". If one is set and you no longer need it, lift it with `{source.command(place)}`"
+            advice += f". To lift a halt, run `{source.command(place)}`"
         return Halt("nobody", reason, self.clock.now(), source.name, place, advice, doubt=True)
 
 

@@ -92,7 +92,8 @@ class HaltRecorder(Struct):
         author, halt_reason, since = self._recorded.pop((state.source.name, scope))
         place = f" for {scope}" if scope else ""
         data = HaltData(
-            reason=f"the halt was lifted{place} (source: {state.source.where}); reason for the halt: {halt_reason}",
+            reason=f"the halt was lifted{place} (source: {state.source.where}); original reason for halting: "
+            f"{halt_reason}",
             author=author,
             source=state.source.name,
             scope=scope,

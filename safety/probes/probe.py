@@ -77,7 +77,9 @@ def filled(where: str, queries: tuple[Query, ...], target: Target) -> tuple[str,
     known = values(target)
     missing = sorted({name for query in queries for name in query.names} - set(known))
     if missing:
-        advice = "remove that placeholder from the query, or use this probe only with monkeys whose targets provide it"
+        advice = (
+            "remove the placeholder from the query, or limit this probe to monkeys whose targets have a value for it"
+        )
         words = f"{where}: {target} has no value for ${missing[0]}; {advice}"
         return ProbeResult(fine=False, words=words, doubt=True)
     try:

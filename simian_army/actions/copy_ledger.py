@@ -92,7 +92,7 @@ def write_waiting(context: Context, earlier: EarlierLedger) -> None:
         outbox = Outbox(context.ledger)  # the ledger ignores duplicate events
         outbox.write(*spool.read()[0])
         if outbox.behind:
-            raise LedgerError(f"the events in {spool.path} have not been copied yet: run this command again")
+            raise LedgerError(f"the queued events in {spool.path} have not been copied yet: run this command again")
 
 
 def _is_same_file(file: Path, other: Path) -> bool:

@@ -108,7 +108,10 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
 
 def also_reverted(event: AuditEvent) -> str:
     """Return a message saying that a fault from another run was reverted too, because no process was managing it."""
-    return f"also reverted: {target_name(event)} (run {event.run}), because no running process was managing that fault"
+    return (
+        f"also reverted: {target_name(event)} (run {event.run}), because the process that injected it is no longer "
+        "managing it"
+    )
 
 
 def _ask_agent(context: Context, run: str, reason: str) -> Reverted:
@@ -127,7 +130,9 @@ def _ask_agent(context: Context, run: str, reason: str) -> Reverted:
         raise no_answer(LAST_REVERTS)
     if run and not known and not RevertResponseData.of(answers[0]).held:
         raise nothing_held(run)
-    doubts = [f"refused by the agent: {SkipData.of(each).reason}" for each in answers if each.phase is Phase.SKIPPED]
+    doubts = [
+        f"the agent refused the request: {SkipData.of(each).reason}" for each in answers if each.phase is Phase.SKIPPED
+    ]
     if not run and not answers and agent_runs(context):  # it may hold faults that this ledger does not have
         doubts.append(str(no_answer(LAST_REVERTS)))
     held, ended = _still_held(context, run, request), ends_after(context, run, request.seq)

@@ -85,7 +85,7 @@ class AfterRollouts(Struct):
                 self._await_runs(revisions[uid], groups)
             except PlatformError as error:  # one failure must not block the runs of other workloads
                 warn(
-                    "could not schedule a run after this rollout; will retry",
+                    "could not schedule the post-rollout run; will retry",
                     workload=str(revisions[uid].workload),
                     why=str(error),
                 )

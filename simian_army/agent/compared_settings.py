@@ -45,8 +45,8 @@ class ComparedSettings(Value):
         asked = RequestData.of(request).settings
         if asked is None and request.config != config:  # earlier versions send only the file's digest
             raise UsageError(
-                "the simian CLI is older than the agent, so the agent cannot verify that your configuration "
-                f"matches {self.file}: upgrade the CLI to the agent's version"
+                f"cannot verify that your configuration matches {self.file}, because the simian CLI is older than the "
+                "agent: upgrade the CLI to the agent's version"
             )
         if different := self.different(asked) if asked is not None else []:
             raise other_settings(f"the agent is using {self.file}", different)

@@ -132,14 +132,14 @@ def _describe_mark(platform: Platform, fault: Fault, run: str) -> str:
     except SimianError as error:
         return f"cannot read the annotation or tag that records the fault on the target: {error}"
     if not marks:
-        return "the target has no fault annotation or tag from this fleet"
+        return "the target is not annotated or tagged with a fault from this fleet"
     mark = marks[0]
     if mark is None:
         return "the target's fault annotation or tag is malformed or is not signed with the configured key"
     return (
-        "the target still has this run's fault annotation or tag"
+        "the target is still annotated or tagged with this run's fault"
         if mark.run == run
-        else f"the target has a fault annotation or tag from another run ({mark.run})"
+        else f"the target is annotated or tagged with a fault from another run ({mark.run})"
     )
 
 

@@ -80,7 +80,7 @@ def with_judges(guard: ProbesGuard, comparisons: Mapping[str, ComparisonSettings
 
     def check(comparison: ComparisonSettings, fault: Fault, group: Sequence[Target]) -> str:
         if not kinds[fault.kind].reversible:
-            return f"{JUDGE}: {fault.kind} is momentary and ends before metrics can be compared; remove `judge`"
+            return f"{JUDGE}: {fault.kind} has no duration, so there is no time to compare metrics; remove `judge`"
         return comparison.check(fault, group)
 
     return replace(guard, judges={name: partial(check, comparison) for name, comparison in comparisons.items()})

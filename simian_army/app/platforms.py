@@ -116,7 +116,7 @@ class _Connector(Value):
         self.closing.callback(platform.close)
         if section.server and not is_same_server(platform.client.host, section.server):
             problem = f"context {section.context} points to {platform.client.host}, not to {section.server}"
-            hint = "use a context that points to the expected server, or update this setting if the context is correct"
+            hint = "switch to a context for the expected server, or update this setting if the server has changed"
             raise ConfigError([self.loaded.mistake("platforms.kubernetes.server", problem, hint)])
         return platform
 

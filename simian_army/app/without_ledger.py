@@ -103,7 +103,7 @@ def open_uninstaller(loaded: LoadedConfig, clock: Clock | None = None) -> Iterat
         kubernetes, records = kubernetes_of(platforms), record_store(loaded, platforms)
         if kubernetes is None or not isinstance(records, SecretRecordStore):
             hint = f"stop the agent, then run `{simian('revert --all')}`"
-            problem = "nothing to remove: this fleet has no Kubernetes objects"
+            problem = "nothing to remove: this installation has no Kubernetes objects"
             raise ConfigError([loaded.mistake("platforms.kubernetes", problem, hint)])
         yield Uninstaller(
             names=replace(cluster_settings(loaded).own, home=own_namespace() or records.namespace),

@@ -40,7 +40,9 @@ def analyse(
     template: Annotated[bool, typer.Option("--template", help="Print a YAML template to use with --file.")] = False,
     done: Annotated[
         list[int] | None,
-        typer.Option("--done", metavar="NUMBER", help="Mark the remedy with this number as done. Repeatable."),
+        typer.Option(
+            "--done", metavar="NUMBER", help="Number of the remedy (action item) to mark as done. Repeatable."
+        ),
     ] = None,
     reason: Reason = "",
     config: ConfigFile = DEFAULT_CONFIG,
@@ -82,7 +84,7 @@ def _record_analysis(context: Context, run: Run, whys: Sequence[Mapping[str, str
         other = still_stopped.get(group)
         output.say(f"  {group} {f'is still blocked by run {other}' if other else 'is eligible for faults again'}")
     if not groups:
-        output.say("  there are no workloads to unblock for this run")
+        output.say("  this run is not blocking faults on any workload")
     _print_remedies(context, run)
 
 

@@ -117,7 +117,9 @@ def verify(
     hashes: Annotated[
         list[str] | None,
         typer.Option(
-            "--hash", metavar="HASH", help="Check that the ledger contains this hash (taken from a log or report)."
+            "--hash",
+            metavar="HASH",
+            help="Verify that the ledger contains this hash, as shown in an earlier log or report.",
         ),
     ] = None,
     config: ConfigFile = DEFAULT_CONFIG,

@@ -69,7 +69,7 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         output.say(line, "red")
     if problems:
         found = output.count(len(problems), "problem")
-        output.say(f"{events} copied unchanged; the old ledger has {found}, so the copy does too", "bold")
+        output.say(f"{events} copied unchanged; the copy inherits {found} from the old ledger", "bold")
         return
     output.say(f"{events} copied and verified", "bold")
     output.say(

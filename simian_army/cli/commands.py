@@ -38,7 +38,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "serve": "Serve canary verdicts over HTTP, for Argo Rollouts and Flagger.",
     },
     "Inject faults": {
-        "test": "Use a test pod to find a workload's weaknesses and try fixes.",
+        "test": "Find a workload's weaknesses by testing a copy of its pod.",
         "run": "Run the agent, which injects faults on schedule.",
         "once": "Run one monkey immediately.",
         "gameday": "Run the steps of a game day file in order.",
@@ -49,8 +49,8 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "halt": "Stop everything: revert all faults and block new ones.",
         "resume": "Lift the halt.",
         "revert": "Revert all active faults, or only those from one run.",
-        "analyse": "Record why a run failed, and allow faults on its workload again.",
-        "leave": "Stop the fleet and remove its objects from the cluster.",
+        "analyse": "Record why a run failed, and unblock faults on its workload.",
+        "leave": "Stop Simian Army and remove its objects from the cluster.",
     },
     "Used by the Helm chart": {
         "watchdog": "Revert faults if the agent dies.",

@@ -49,7 +49,7 @@ NAMED = 8
 
 
 NO_FILE = (
-    "GitHub and GitLab require a file path for each finding, but findings from a cluster or standard input have none: "
+    "the GitHub and GitLab formats require file paths, so they cannot be used with a cluster or standard input: "
     "save the manifests to a file and check it with -f"
 )
 

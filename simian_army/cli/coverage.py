@@ -40,7 +40,7 @@ def coverage(
         typer.Option(
             "--fail-under",
             metavar="PERCENT",
-            help="Exit with code 1 if the share of opted-in workloads with an up-to-date result is below PERCENT.",
+            help="Exit with code 1 if less than this percentage of opted-in workloads have an up-to-date test result.",
         ),
     ] = None,
     file: Annotated[

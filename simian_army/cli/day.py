@@ -45,7 +45,7 @@ def day(
             "--step",
             metavar="STEP",
             min=1,
-            help="Run the command only if it applies to this step number. Has no effect on `stop` or `watch`.",
+            help="Reject the command unless it applies to this step number. Ignored for `stop` and `watch`.",
         ),
     ] = None,
     reason: Reason = "",

@@ -143,4 +143,4 @@ def _remark(screen: Screen, options: DayOptions) -> str:
     if not (options.dry_run or screen.context.loaded.settings.dry_run):
         return "Ctrl-C reverts everything"
     reason = "" if options.dry_run else " (dry_run: true in the configuration)"
-    return f"dry run{reason}: no faults are injected, so steps do not count towards limits such as `cooldown`"
+    return f"dry run{reason}: no faults are injected, so steps do not use up the fault budget or start a cooldown"

@@ -45,7 +45,7 @@ def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json:
         elif code:
             output.note(result.summary)
     if not as_json:
-        output.say(f"`{revert}` waits until all faults are reverted, and reports any failures.")
+        output.say(f"Run `{revert}` to wait until all faults are reverted and see any failures.")
         output.say(f"`{resume}` lifts the halt.")
         if not reason.strip():
             output.say("To record the reason, run this command again with --reason TEXT.")
@@ -91,7 +91,7 @@ def _result(loaded: LoadedConfig, halted: Halted, cluster: ClusterHalt | None) -
         return FleetResult(HALTED)
     if cluster and cluster.error:
         problem = f"cannot annotate ConfigMap {cluster.configmap}: {cluster.error}"
-        return FleetResult(f"if your agent runs in the cluster, it is NOT HALTED: {problem}", 1)
+        return FleetResult(f"any agent running in the cluster is NOT HALTED: {problem}", 1)
     if halted.event:
         return FleetResult(f"halted, but {halted.doubt}")
     return FleetResult(

@@ -64,7 +64,7 @@ def init(
         typer.Option(
             "--key-secret",
             metavar="NAME/KEY",
-            help="Store a fleet key in this Secret instead of creating files. Run this inside a pod.",
+            help="Store the signing key in this Secret instead of creating files. Run this inside a pod.",
         ),
     ] = "",
     copy_in: Annotated[
@@ -72,7 +72,7 @@ def init(
         typer.Option(
             "--copy-in",
             metavar="NAMESPACE",
-            help="Back up the fleet key to a Secret in this namespace. If a backup exists, reuse that key.",
+            help="Back up the signing key to a Secret in this namespace. If a backup exists, reuse that key.",
         ),
     ] = "",
 ) -> None:
@@ -88,7 +88,7 @@ def init(
     key = config.parent / "simian.key"
     for file in (config, key):
         if file.exists():
-            raise UsageError(f"{file} already exists; move it, or use -c to specify a file in another folder")
+            raise UsageError(f"{file} already exists; move it, or use -c to specify a file in another directory")
     try:
         config.parent.mkdir(parents=True, exist_ok=True)
         key.touch(mode=0o600)
@@ -141,5 +141,5 @@ def write_key(port: SecretsPort, namespace: str, name: str, field: str, copy_in:
     except Conflict:  # another process wrote a key first
         return write_key(port, namespace, name, field, copy_in)
     if written:
-        return f"{place} already has a fleet key"
+        return f"{place} already contains a signing key"
     return f"wrote {'the previous fleet key' if copied else 'a new fleet key'} to {place}"

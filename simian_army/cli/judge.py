@@ -49,8 +49,8 @@ def judge(
         str,
         typer.Argument(
             metavar="NEW",
-            help="The new release's metrics file. With --query, pass the value for $members instead, such as v2. "
-            "With --cloudwatch, pass the metric's dimensions.",
+            help="The new release's metrics file. With --query, pass the value that identifies the release (such as "
+            "v2), which replaces $members in the query. With --cloudwatch, pass the metric's dimensions.",
         ),
     ],
     unaffected: Annotated[
@@ -151,8 +151,8 @@ def judge(
         typer.Option(
             "--previous",
             metavar="NAME",
-            help="The old release's name in the history. Defaults to OLD. If you use --release or generic names "
-            "such as canary and stable, the default is the last release that passed.",
+            help="The old release's name in the history. Defaults to OLD. With --release, or if OLD is a generic name "
+            "such as stable, defaults to the last release that passed.",
         ),
     ] = None,
     good: Annotated[

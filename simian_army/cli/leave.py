@@ -24,9 +24,10 @@ def leave(
         str, typer.Option("--watchdog", metavar="NAME", help="The watchdog's Deployment.")
     ] = "simian-army-watchdog",
     seconds: Annotated[
-        float, typer.Option("--seconds", min=1, help="Total seconds to wait for faults to end and pods to stop.")
+        float,
+        typer.Option("--seconds", min=1, help="Maximum time to wait for faults to end and pods to stop, in seconds."),
     ] = 240,
-    reason: Reason = "the fleet is being uninstalled",
+    reason: Reason = "Simian Army is being uninstalled",
     as_json: AsJson = False,
 ) -> None:
     """Halt the fleet, revert all faults, stop the agent and watchdog, and delete their objects in the cluster.

@@ -159,7 +159,7 @@ def _print(upcoming: UpcomingRuns) -> None:
     if any(run.faults for run in upcoming.runs):
         output.say(
             "The actual targets may differ if pods are replaced before a run. "
-            "Runs marked (estimate) are harder to predict, for example because an earlier run will replace pods."
+            "Runs marked (estimate) are less certain, for example because an earlier run will replace pods."
         )
     if not upcoming.is_complete:
         until = output.local(upcoming.until, upcoming.zone)
@@ -185,7 +185,7 @@ def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]
         output.say(f"{monkey}: runs are triggered by rollouts, so they cannot be predicted", "bold")
         output.say(
             f"  this monkey selects {upcoming.monkeys[monkey]}; "
-            f"`{simian('why TARGET')}` shows whether a fault is currently allowed"
+            f"run `{simian('why TARGET')}` to see whether a fault is currently allowed"
         )
         return
     if not runs:

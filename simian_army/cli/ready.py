@@ -58,7 +58,7 @@ def ready(
     allow_new: Annotated[
         bool,
         typer.Option(
-            "--allow-new", help="Accept workloads that are not in the ledger yet, such as newly created ones."
+            "--allow-new", help="Treat workloads that are not in the ledger yet (for example, new ones) as ready."
         ),
     ] = False,
     config: ConfigFile = DEFAULT_CONFIG,

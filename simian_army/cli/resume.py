@@ -27,7 +27,7 @@ def resume(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_jso
     paths = as_paths(config)
     if not reason.strip():
         command = for_all("resume --reason TEXT", paths)
-        raise UsageError(f"a reason is required for the ledger; replace TEXT with your reason and run `{command}`")
+        raise UsageError(f"a reason is required; run `{command}`, replacing TEXT with your reason")
     resume_one = partial(_resume, reason=reason, as_json=as_json)
     if is_several(paths):
         return for_each_fleet(paths, resume_one, "not resumed", as_json=as_json)
@@ -52,7 +52,7 @@ def _resume(file: Path, reason: str, *, as_json: bool) -> FleetResult:
         is_known = any(not found.scope for answer in left for found in answer.halts)
         return FleetResult("still halted" if is_known else "possibly still halted", 1)
     return FleetResult(
-        "the halt is lifted; faults may start again" if resumed.was_halted else "there was no halt to lift"
+        "the halt is lifted; fault injection can resume" if resumed.was_halted else "there was no halt to lift"
     )
 
 

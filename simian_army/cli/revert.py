@@ -59,8 +59,8 @@ def revert(
         bool,
         typer.Option(
             "--force",
-            help="Record the run's faults as ended without reverting them, and print the changes left in place. "
-            "If any faults are stuck (their revert keeps failing), only those are ended. Requires --reason.",
+            help="Mark the run's faults as ended without reverting them, and list the remaining changes. If some "
+            "faults have failed to revert, only those are marked. Requires --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,
@@ -76,7 +76,7 @@ def revert(
     if force and every:
         raise UsageError("--force applies to a single run: specify its ID instead of --all")
     if force and not reason.strip():
-        raise UsageError("--force needs --reason TEXT; replace TEXT with your reason, which is stored in the ledger")
+        raise UsageError("--force requires --reason TEXT; the reason is recorded in the ledger")
     if bool(run) == every:
         raise UsageError(
             f"specify either a run ID or --all; `{for_all('status', paths)}` lists runs with active faults"
@@ -137,8 +137,8 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
         return FleetResult(f"{output.count(held, 'fault')} not reverted yet: see `{simian('status')}`", 1)
     if unreadable:
         return FleetResult(
-            "all faults in the ledger have been reverted, but the search for unrecorded faults was incomplete, so "
-            "some may still be active; fix the reported errors and retry",
+            "all recorded faults have been reverted, but some targets could not be checked for unrecorded ones; fix "
+            "the reported errors and retry",
             1,
         )
     faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none were active"
@@ -174,7 +174,7 @@ def _force_by_agent(context: Context, options: _Options) -> Sequence[AuditEvent]
     request = client.request("force", details=RequestData(run=options.run, reason=options.reason))
     answers = client.wait_for_answers(request, FORCE_ANSWER)
     if any(event.phase is Phase.SKIPPED for event in answers):
-        raise UsageError(f"refused by the agent: {SkipData.of(answers[0]).reason}")
+        raise UsageError(f"the agent refused the request: {SkipData.of(answers[0]).reason}")
     return answers
 
 
@@ -198,10 +198,10 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
     """
     output.note(
         f"the ledger is unavailable ({error}); "
-        "looking for active faults in the watchdog's records and the targets' annotations and tags instead"
+        "using watchdog records, annotations and tags to find active faults instead"
     )
     why = reverted_by(actor(), options.reason)
-    with output.working("looking for faults in annotations, tags and watchdog records ..."):
+    with output.working("searching annotations, tags and watchdog records for active faults ..."):
         found = revert_without_ledger(loaded, options.run, why, lambda fault: _print_reverted(fault, options))
     for fault in found.left:
         _print_reverted(fault, options)

@@ -230,7 +230,7 @@ def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
     if agent.config.dry_run:
         return "dry run: no changes are made"
     may_inject = has_monkeys or agent.config.by_command or "monkeys" in agent.config.different
-    return "live: faults are real" if may_inject else "live mode, but no monkeys are configured"
+    return "live: real faults are injected" if may_inject else "live mode, but no monkeys are configured"
 
 
 def _agent_text(agent: Leader | None, error: str, now: datetime, zone: tzinfo) -> str:
@@ -343,7 +343,7 @@ def _print_stuck(intent: AuditEvent, failure: RevertFailure, indent: int) -> Non
     output.say(f"{'left':<{indent}}{data.fault} on {target_name(intent)}: {failure.reason}", "red", hang=indent + 2)
     if data.platform == "kubernetes":
         _print_repair(*failure.repair(data.target_kind, data.scope, data.name))
-    output.say(f"{margin}To close the fault without reverting it:")
+    output.say(f"{margin}To mark the fault as closed without reverting it:")
     output.command(simian("revert {} --force --reason TEXT", intent.run), indent)
 
 

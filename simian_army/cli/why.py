@@ -110,7 +110,7 @@ def _resolve(report: WhyReport, name: str, not_covered: str, weaknesses: Sequenc
             if is_called(name, each.target):
                 return each.target
         searched = f" ({not_covered})" if not_covered else ""
-        advice = "if this is a deleted pod, specify its workload instead to see the most recent fault"
+        advice = "if this pod has been deleted, specify its workload instead to see the most recent fault"
         raise UsageError(f"{error}{searched}; {advice}") from error
 
 
@@ -154,7 +154,7 @@ def _print_announced(announced: Sequence[Announcement], target: Target, zone: tz
         for workload in run.workloads:
             if workload.place == group_or_id(target):
                 output.say(f"Announced: monkey {run.entry} plans to inject {run.kind} at {output.local(run.at, zone)}")
-                output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", 2)
+                output.remedy(workload.spare, f"To exclude {workload.name} from faults on the day of the run", 2)
 
 
 # --- owner notifications
@@ -264,7 +264,7 @@ class _Printer(Value):
         if answer.entry in self.after_rollouts:
             output.say("  next run: after the next rollout of the target's workload")
         elif not answer.later:
-            output.say("  This monkey has no upcoming runs: its schedule is manual or never fires.")
+            output.say("  This monkey has no upcoming runs: it runs only on demand, or its schedule never triggers.")
         for denying, runs in groupby(answer.later, lambda run: tuple(verdict.guard for verdict in run.denied)):
             self._print_runs(list(runs), denying, approved=BY_APPROVAL if answer.approval else "")
         _print_changes(advice(answer, self.commands).changes, 2)

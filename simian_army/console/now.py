@@ -128,7 +128,9 @@ def _line(context: Context, runs: Sequence[OpenRun], doubts: Sequence[str]) -> A
         by = f" Started by {runs[0].by}." if len(runs) == 1 and runs[0].by else ""
         return Answer("Fault active.", f"{what}, {_until(context, runs)}.{by}", "failed", doubts)
     if doubts:
-        return Answer("Unknown.", "The ledger shows no active faults but may be incomplete.", "inconclusive", doubts)
+        return Answer(
+            "Unknown.", "The ledger shows no active faults, but it may be incomplete.", "inconclusive", doubts
+        )
     return Answer("No active faults.", "This is based on the ledger and the watchdog's records.")
 
 
@@ -139,13 +141,13 @@ def _with_halts(line: Answer, around: FleetState) -> Answer:
     fault, stays in place and is followed by a sentence about the halt.
     """
     if halt := around.fleet_halt:
-        halted = sentence(f"the fleet was {halt}")
+        halted = sentence(f"fault injection was {halt}")
         if line.status == "passed":
             return Answer("Halted.", f"{halted} New faults are blocked. {line.word}", "skipped")
         return replace(line, text=f"{line.text} {halted}")
     if names := around.halted_namespaces:
         label = "namespace" if len(names) == 1 else "namespaces"
-        return replace(line, text=f"{line.text} Faults are halted in {label} {join_first(names, 3)}.")
+        return replace(line, text=f"{line.text} Fault injection is halted in {label} {join_first(names, 3)}.")
     return line
 
 
@@ -156,7 +158,7 @@ def _harm_left(context: Context) -> Iterator[str]:
             fault = read_record(context.ledger.query(run=attempt.run)).faults.get(attempt.target)
             if fault and has_lasting_harm(fault):
                 about = f"{fault.kind} on {fault.name} (run {attempt.run})"
-                yield f"{about} may have caused lasting damage, and no recovery has been recorded yet"
+                yield f"{about} may have caused lasting damage, and recovery has not been confirmed yet"
 
 
 def _until(context: Context, runs: Sequence[OpenRun]) -> str:
@@ -203,7 +205,9 @@ def _tasks(context: Context, in_ledger: Sequence[tuple[AuditEvent, Phase]]) -> I
     now, ledger = context.clock.now(), context.ledger
     for run in dict.fromkeys(intent.run for intent, phase in in_ledger if phase is Phase.STUCK):
         why = detail_of(next(ledger.read({"run": run, "phase": Phase.STUCK}, newest_first=True), None))
-        give_up = Advice("To close the fault without reverting it", simian("revert {} --force --reason TEXT", run))
+        give_up = Advice(
+            "To mark the fault as closed without reverting it", simian("revert {} --force --reason TEXT", run)
+        )
         yield Task(
             f"A fault cannot be reverted: {why}",
             run,

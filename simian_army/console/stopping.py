@@ -114,7 +114,7 @@ def _stop_everything(visit: Visit) -> Answer:
     lines, result = [*answer.lines], f"{answer.word} {answer.text}"
     leader, error = visit.console.readings.leader.begin()()
     if halted.event and leader and leader.config is None:
-        text = f"{leader.name} may be using a different ledger. Halt that agent from its own console. {result}"
+        text = f"{leader.name} may be using a different ledger. To halt that agent, use its own console. {result}"
         return Answer("Halted in this ledger only:", text, "failed" if left.held else "inconclusive", lines)
     if halted.event is None:
         lines.append(f"The halt is stored in {halt_file(loaded).where}, so it only affects agents that read that file.")
@@ -146,8 +146,8 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
         rest = revert_without_ledger(loaded, run, reverted_by(visit.actor, reason), done.append)
         ended = [f"{each.orphan.fault.target}: reverted. Verified: {each.proof.detail}" for each in done]
         note = (
-            f"The ledger is unavailable ({error}), so the console looked for active faults in the watchdog's records "
-            "and in the targets' annotations or tags."
+            f"The ledger is unavailable ({error}), so the console used watchdog records, annotations and tags to find "
+            "active faults."
         )
         return _Left(len(rest.left), rest.doubts, ended, [note, *rest.unwritten])
 
@@ -196,7 +196,7 @@ def _resume(visit: Visit) -> Answer:
     if resumed.is_still_halted:
         return Answer("Still halted.", "", "failed", list(left()))
     word = "The halt has been lifted." if resumed.was_halted else "There was no halt to lift."
-    return Answer(word, "Faults can start again.", lines=list(left()))
+    return Answer(word, "Fault injection can resume.", lines=list(left()))
 
 
 ACTIONS = (

@@ -226,8 +226,8 @@ def _look(console: Console, name: str, in_ledger: Sequence[Target]) -> Prospect:
                 None,
                 error=str(error),
                 unknown_name=(
-                    f"no fault was found on {name} around that time. Check the name, because the console could not "
-                    "look it up on the platform."
+                    f"no fault was found on {name} around that time. The console could not confirm that this target "
+                    "exists, so check the name."
                 ),
             )
 

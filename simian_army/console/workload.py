@@ -113,7 +113,7 @@ def _next_run(context: Context, workload: WorkloadCoverage, around: FleetState) 
     if not runs:
         return NextRun(None, "No upcoming runs: no scheduled monkey selects this workload.")
     if around.fleet_halt or workload.namespace in around.halted_namespaces:
-        return NextRun(None, "No upcoming runs while faults are halted.")
+        return NextRun(None, "No upcoming runs while fault injection is halted.")
     at, monkey = min(runs)
     has_agent = around.leader and not (around.leader.config and around.leader.config.by_command)
     return NextRun(at, f"Monkey {monkey} might target this workload{'' if has_agent else ', if an agent is running'}.")

@@ -46,7 +46,8 @@ class AwaitedRun(Value):
             rule=RULE,
             severity="info",
             group=workload.group,
-            detail=f"{self.run.entry} will run once revision {self.revision} has been stable for the `rest` period",
+            detail=f"{self.run.entry} will run once revision {self.revision} has been stable for the time set in "
+            "`schedule.rest`",
             awaited=AwaitedRow(
                 run=self.run.id,
                 at=self.run.at,

@@ -29,7 +29,7 @@ TARGET, NOBODY, BLAST_RADIUS = "target", "nobody", "blast_radius"
 A fault may take down its target, nothing at all, or its blast radius (the other objects that it affects).
 """
 
-STAYS = "the fault stays active until you revert it, or until an agent starts and reverts it"
+STAYS = "the fault stays active until you revert it or restart the agent"
 """The warning about what happens to an active fault if both the agent and the watchdog die.
 
 Fault kinds that never end on their own use it as their ``without_agent`` attribute.

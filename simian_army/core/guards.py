@@ -136,7 +136,7 @@ class ThirdPartyGuard:
         try:
             since = self._thread.do(lambda: min(now, looks_back_to(now)))  # min() raises for a non-datetime
         except Exception as error:  # noqa: BLE001 - a third-party guard may raise anything
-            self._history_error = f"cannot determine how much history the guard needs: {type(error).__name__}"
+            self._history_error = f"cannot determine how much fault history the guard needs: {type(error).__name__}"
             return now
         self._history_error = ""
         return since

@@ -39,7 +39,7 @@ _PARAMETER = re.compile(r"^    (\w+): (.*?)(?=^    \w+: |\Z)", re.MULTILINE | re
 IMPORT = 15.0  # seconds allowed for importing a third-party plug-in: large libraries on a cold disk are slow
 
 UNKNOWN_END = f"unknown; assume that {STAYS}"
-NOTHING_TO_REVERT = "momentary: nothing to revert"
+NOTHING_TO_REVERT = "nothing to revert for a momentary fault"
 """Default descriptions of what happens to an active fault if both the agent and the watchdog die.
 
 They apply to fault kinds that do not describe this in their ``without_agent`` attribute. ``UNKNOWN_END`` is used for

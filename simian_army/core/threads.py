@@ -93,7 +93,7 @@ class TimeLimited:
             Exception: any error that ``work`` raised.
         """
         if not self._turn.acquire(timeout=self.limit):
-            raise Late(f"the plug-in was busy with other calls for more than {self.limit:g} s")
+            raise Late(f"timed out after {self.limit:g} s waiting for earlier calls to the plug-in to finish")
         try:
             # Python cannot kill a thread, so a hung call still occupies it. Fail fast instead of queueing behind it.
             if self._latest and not self._latest.done.is_set():

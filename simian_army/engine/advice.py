@@ -106,7 +106,7 @@ def _change_for_step(step: str) -> str:
     match step:
         case "mode":
             once = simian("once MONKEY --target TARGET")
-            return f"change the monkey's mode to select more targets, or inject the fault manually: {once}"
+            return f"change the monkey's `mode` setting to select more targets, or inject the fault manually: {once}"
         case "pace":
             return f"wait for a later run to select this workload, or inject a fault manually: {simian('once MONKEY')}"
         case "dry-run":

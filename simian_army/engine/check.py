@@ -74,8 +74,8 @@ def check_namespace(entry: ConfiguredMonkey, scene: Scene) -> Sequence[Verdict]:
         return (denial(NAMESPACE, f"the target {target.kind} is not in namespace {namespace}"),)
     if kinds := sorted({plural(other.kind) for other in scene.blast_radius or () if other.scope != namespace}):
         reason = (
-            f"the fault also affects {' and '.join(kinds)} outside namespace {namespace}, but a GameDay may affect "
-            "only its own namespace"
+            f"the fault also affects {' and '.join(kinds)} outside namespace {namespace}, but a GameDay is restricted "
+            "to its own namespace"
         )
         return (denial(NAMESPACE, reason),)
     return (Verdict(NAMESPACE, allowed=True, reason=f"all affected targets are in namespace {namespace}"),)

@@ -450,7 +450,7 @@ def _end_in_words(phase: Phase, data: EndData) -> str:
     if phase is Phase.STUCK:
         return "the fault could not be reverted"
     if phase is Phase.UNKNOWN:
-        return "it is unknown whether the fault was injected"
+        return "cannot determine whether the fault was injected"
     return f"the fault's last recorded event is '{phase}'"
 
 

@@ -170,7 +170,7 @@ class FaultHolder:
             self.pods.forget(held)
             raise
         except BaseException as error:  # including Ctrl-C: the target may have been changed
-            self.hold(held, Reason(Code.INJECTION_UNKNOWN, f"it is unknown whether the fault was injected: {error}"))
+            self.hold(held, Reason(Code.INJECTION_UNKNOWN, f"cannot determine whether the fault was injected: {error}"))
             raise
 
     def hold(self, held: HeldFault, end_reason: Reason = NO_REASON) -> None:

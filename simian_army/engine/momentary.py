@@ -101,7 +101,7 @@ def _follow(
 def _record_effect(context: CheckContext, open_fault: OpenFault, seen: Evidence, write: Callable[..., None]) -> None:
     """Record that the fault's effect was observed. If the injection's result was unknown, record its success too."""
     held, fault = open_fault.held, open_fault.held.fault
-    confirmed = "the fault's effect was observed, which confirms that the injection succeeded"
+    confirmed = "the injection succeeded: the fault's effect was observed"
     details = (
         {Phase.INJECTED: f"{confirmed} (the earlier report was: {open_fault.end_reason})"}
         if open_fault.end_reason

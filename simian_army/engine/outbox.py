@@ -79,7 +79,7 @@ class Outbox(Struct):
         try:
             self._append([*spooled, *waiting])
         except LedgerError as error:
-            _warn("the ledger is unavailable, so events are buffered until it recovers", error)
+            _warn("the ledger is unavailable, so events will be buffered until it recovers", error)
             self._is_away = True
             return
         self._is_away = False
@@ -121,7 +121,7 @@ class Outbox(Struct):
         try:
             return self.spool.read()
         except LedgerError as error:
-            _warn("cannot read the events queued on disk for the ledger", error)
+            _warn("cannot read pending ledger events from the spool file", error)
             return (), 0
 
     def _drop_from_spool(self, size: int) -> None:

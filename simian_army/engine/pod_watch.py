@@ -35,7 +35,7 @@ The report lists at most ``MAX_EVENTS`` pod events, ``MAX_NAMES`` client workloa
 SAMPLE = 20
 """The number of pods to sample from each workload when looking for the Services that select it."""
 
-INTERRUPTED = "pods: the process that was watching the pods exited before the run finished"
+INTERRUPTED = "pods: the monitoring process exited before the run finished"
 
 Key: TypeAlias = tuple[str, str]
 

@@ -123,7 +123,7 @@ class OpenFault(Struct):
         elif is_harm:
             self.end_reason = self.inconclusive = broken_steady_state(evidence.detail)
         else:
-            text = f"the fault did not go as planned: {evidence.detail}"
+            text = f"the fault did not work as intended: {evidence.detail}"
             self.end_reason = self.inconclusive = Reason(Code.NOT_AS_PLANNED, text)
 
     def unchecked_too_long(self, now: float) -> Reason:

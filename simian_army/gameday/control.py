@@ -84,7 +84,8 @@ def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequ
             raise Refused(f"{day.id} cannot {'continue' if order == GO_ON else order} now: {state_text(day)}")
         if offer.number and request.number not in (0, offer.number):
             raise Refused(
-                f"`{order}` would now apply to step {offer.number}, not step {request.number}: {state_text(day)}"
+                f"`{order}` was meant for step {request.number}, but would now apply to step {offer.number}: "
+                f"{state_text(day)}"
             )
         why = Reason(request.code, one_line(request.reason, LONGEST_REASON))
         return OrderData(what=ORDERED, order=order, number=offer.number, coded_why=why)

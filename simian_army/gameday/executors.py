@@ -83,7 +83,7 @@ class AgentExecutor(Value):
         wait_until(self.agent.clock, lambda: self._result(request) is not None, LONGEST_WAIT)
         result = self._result(request)
         if result is not None and result.phase is Phase.SKIPPED and not result.run:
-            raise Refused(f"refused by the agent: {SkipData.of(result).reason}")
+            raise Refused(f"the agent refused the request: {SkipData.of(result).reason}")
         if result is not None and not any(event.phase is Phase.FIRED for event in self.agent.answers(request)):
             failed = next(iter(self.log.ledger.query(run=result.run, phase=Phase.FAILED)), result)
             error = FailureData.of(failed).error or "see the agent's log"

@@ -140,7 +140,7 @@ def _refuse_to_ask_nobody(plan: GameDayPlan, first: int) -> None:
     if asking:
         raise UsageError(
             f"step {asking[0]} of {plan.file} has `pause: ask`, which requires a terminal or a non-zero --wait. "
-            f"Nothing was started. Add --wait 10m to give yourself 10 minutes to run `{simian('day continue')}` from "
+            f"Nothing was started. Add --wait 10m, and when the game day pauses, run `{simian('day continue')}` from "
             "another terminal"
         )
 

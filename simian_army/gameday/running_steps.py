@@ -169,7 +169,10 @@ class RunningSteps(Struct):
             return self.start(number)
         # A step with a steady state must restart, because no probes ran during the interruption.
         if self.day.skipped_by(number) or not (self.record(progress).cut_short or has_steady_state):
-            self.log.note(self.day, f"resumed with step {number} still in progress; waiting for it to finish")
+            self.log.note(
+                self.day,
+                f"step {number} was still in progress when the game day resumed; waiting for the step to finish",
+            )
             self.running.append(number)
             return None
         if left := self.revert("the step is restarting", progress):

@@ -309,7 +309,7 @@ def _with_pauses(steps: Sequence[SuggestedStep], cooldown: object) -> tuple[list
         ], ""
     first = next((each for each in steps if each.step.expect == INJECTED), None)
     note = (
-        "`safety.budget.cooldown` would deny every fault after the first, so the later steps have `expect: any`. "
+        "`safety.budget.cooldown` would block every fault after the first, so the later steps have `expect: any`. "
         "To run them all, set the cooldown to 0s and remove the `expect` lines. "
     )
     return [

@@ -38,7 +38,7 @@ def find_called(platform: Platform, name: str) -> list[Target]:
     if not called or len({target.scope for target in called}) > 1:
         named = resolve(name, called or everything, "this command")  # raises an error that lists the alternatives
         if isinstance(named, NamedScope):
-            raise UsageError(f"{named.scope} has several targets: specify one of them")
+            raise UsageError(f"{named.scope} contains several targets: specify one of them")
         return [named]
     by_kind = ([target for target in called if target.kind == kind] for kind in KINDS)
     # all members of a group may have the same Name tag

@@ -70,8 +70,8 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
     problem = ""
     if rules.planned // length < needed:
         problem = (
-            f"at least {needed * length} samples are needed because consecutive samples are correlated, but the "
-            f"comparison would collect only {rules.planned}"
+            f"the comparison would collect only {rules.planned} samples, but needs at least {needed * length} because "
+            "consecutive samples are correlated"
         )
     elif abs(typical) > (allowed := margin(metric) / 2):
         means = [difference(metric, a, u) for a, u in paired_means(affected, unaffected, length)]

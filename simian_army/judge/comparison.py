@@ -142,7 +142,7 @@ class RunComparison(Struct):
             return Answer(
                 JUDGE,
                 Sample(round(now, 1), self.score, self.fine),
-                limit="affected targets are not worse than the control group",
+                limit="the affected targets performed no worse than the control group",
                 unit="score",
                 detail=f"{JUDGE}: {self.detail}",
                 grace=grace,
@@ -207,7 +207,7 @@ class RunComparison(Struct):
             return
         latest = now - self.reader.source.delay
         if self.resumed is None:
-            self.fine, self.detail = False, "no samples after the fault yet"
+            self.fine, self.detail = False, "no samples have been collected since the fault ended"
             if latest < self.until:
                 return  # samples from the time of the fault may still arrive
             self.reader.skip_to(self.until)

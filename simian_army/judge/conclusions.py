@@ -77,7 +77,7 @@ def conclude_metric(
     pairs = _pairs(metric, affected, unaffected, length)
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
-        alike = f", because the samples are correlated and every {length} consecutive samples count as one"
+        alike = f", because consecutive samples are correlated and are combined in blocks of {length}"
         reason = f"too few samples: found {len(differences)}, but need {FEWEST * length}{alike if length > 1 else ''}"
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)

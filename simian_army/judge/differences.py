@@ -141,10 +141,7 @@ def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
     if metric.absolute is not None or count * 4 <= len(affected):
         return ""
     samples = f"{count} of {len(affected)} samples"
-    return (
-        f"in {samples}, the affected group reports a nonzero value while the control group reports 0; "
-        f"a percentage change from 0 is undefined, so {AMOUNT}"
-    )
+    return f"cannot compute a percentage change, because only the control group reports 0 in {samples}; {AMOUNT}"
 
 
 def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
@@ -155,7 +152,7 @@ def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
     measured = sum(is_number(a) and is_number(u) for a, u in zip(affected, unaffected, strict=False))
     if measured > present:
         samples = f"{measured - present} of {len(affected)} samples"
-        return f"values are negative in {samples}; a percentage of a negative value is meaningless, so {AMOUNT}"
+        return f"cannot compute a percentage change, because values are negative in {samples}; {AMOUNT}"
     if present:
         return f"data is available for only {present} of {len(affected)} samples"
     without = [

@@ -181,7 +181,7 @@ class NamedComparison(Value):
         absent, source = f"has no recent data for {release}", self.settings.source
         if any(not source.missing or source.missing[n] is None for n in self._witnesses()):
             return f"{source} {absent}"
-        fix = "add a metric that has data only while the release is up, such as `(errors or vector(0)) / requests`"
+        fix = "add a metric that returns no data when the release is down, such as `(errors or vector(0)) / requests`"
         defaults = "returns only fallback values, which do not prove that the release is running"
         return f"{source} {absent}, or {defaults}: {fix}"
 

@@ -67,7 +67,9 @@ def _decide(metric: Metric, new: Series, old: Series, rules: Rules, threshold: f
     conclusion = conclude_metric(metric, new, old, rules, 1)
     result = conclusion.result
     if (past := _past_limit(metric, new)) is not None:
-        reason = f"reached {past:.3g} for two consecutive samples in the affected group; the limit is {metric.limit:g}"
+        reason = (
+            f"the affected group breached the limit of {metric.limit:g} in two consecutive samples, reaching {past:.3g}"
+        )
         is_fatal = result.status == "harmed" and conclusion.is_past_fatal
         return replace(result, status="harmed", reason=reason, is_fatal=is_fatal)
     pairs = [pair for pair in zip(new, old, strict=True) if difference(metric, *pair) is not None]

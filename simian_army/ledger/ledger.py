@@ -474,7 +474,7 @@ class SqlLedger(Struct):
         if self.database.file is None and not self.head_file.path.exists():
             seq, path = newest["seq"], self.head_file.path
             logging.getLogger(__name__).warning(
-                "creating the missing file %s to track the ledger's latest row (currently row %s)", path, seq
+                "creating the missing head file %s, which records the ledger's latest row (%s)", path, seq
             )
             self.head_file.create(Head(seq, newest["hash"]))
 
@@ -491,8 +491,7 @@ def _open_database(text: str, *, read_only: bool = False) -> Database:
 def _default_head(database: Database) -> Path:
     if database.file is None:
         raise LedgerError(
-            f"the ledger {database.label} needs a path for its head file, which tracks the latest row; only SQLite "
-            "files have a default path"
+            f"a head file path is required for the ledger {database.label}; only SQLite ledgers have a default"
         )
     return beside(database.file, "head")
 

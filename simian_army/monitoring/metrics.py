@@ -108,7 +108,7 @@ class Metrics:
 
         self._counters = {
             "events": counter("events", "Events written to the ledger", "phase", "monkey", "fault"),
-            "denials": counter("denials", "Targets for which a safety guard denied a fault", "guard"),
+            "denials": counter("denials", "Number of times that a safety guard denied a fault on a target", "guard"),
             "outcomes": counter(
                 "outcomes", "Completed faults, by outcome: clean (passed), bad (failed) or inconclusive", "outcome"
             ),
@@ -191,7 +191,7 @@ class Metrics:
         )
         yield GaugeMetricFamily(
             "simian_stopped_lines",  # the released name; "lines" means groups
-            "Number of groups (such as Deployments) that are blocked until a failed run is analysed",
+            "Number of groups (such as Deployments) on which faults are blocked until a failed run is analysed",
             self.open_counts.stopped_groups(),
         )
         if self.agent_status:

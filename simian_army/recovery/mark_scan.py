@@ -100,8 +100,8 @@ class MarkScan(Value):
         why = f"the target has a fault annotation or tag from run {mark.run}, but that run is not in the ledger"
         if history.status is FaultStatus.UNPROVED:
             why = (
-                "the fault appears to have taken effect after the run ended: "
-                f"run {mark.run} is recorded as {history.end_phase}, but the target has the fault's annotation or tag"
+                f"run {mark.run} is recorded as {history.end_phase}, but its annotation or tag is on the target, so "
+                "the fault probably took effect after the run ended"
             )
         fault = Fault(mark.kind, target, undo=mark.undo)
         return self.orphans.revert(OrphanedFault(run, fault, mark, MARK, why), history)
@@ -158,7 +158,7 @@ def scopes_by_platform(pairs: Iterable[tuple[str, str]]) -> dict[str, frozenset[
 
 def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
     detail = (
-        f"ignoring the fault mark (annotation or tag) on {target}, because the fault ({mark.kind}, run {mark.run}) "
+        f"ignoring the fault annotation or tag on {target}, because the fault ({mark.kind}, run {mark.run}) "
         "was already reverted. The object was probably restored from an old copy. Check who restored it and what "
         f"else changed, then remove {marks.LABEL} and {marks.ANNOTATION}"
     )
@@ -167,19 +167,19 @@ def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
 
 def _copied(target: Target, text: str, origin: str) -> LedgerWarning:
     detail = (
-        f"{target} has a fault mark (annotation or tag) that was copied from {origin}. The mark is ignored. Check who "
+        f"{target} has a fault annotation or tag that was copied from {origin} and will be ignored. Check who "
         f"copied it, then remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("copied-mark", text, detail, target)
 
 
 def _forged(target: Target, text: str) -> LedgerWarning:
-    problem = "a fault mark (annotation or tag) with an invalid signature" if text else f"a stray {marks.LABEL} label"
+    problem = "a fault annotation or tag with an invalid signature" if text else f"a stray {marks.LABEL} label"
     origin = ""
     if mark := marks.from_text(text):
         fault = f"{quoted(mark.kind)} (fleet {quoted(mark.fleet)}, deadline {mark.deadline:%Y-%m-%d %H:%M} UTC)"
         origin = (
-            f"The mark describes the fault {fault}, and may have been left by a Simian Army installation "
+            f"The annotation or tag refers to the fault {fault}, and may have been left by a Simian Army installation "
             "with a different signing key or fleet name. "
         )
     detail = (

@@ -111,7 +111,7 @@ def _why(held: HeldFault, history: FaultHistory) -> str:
 def _forged(record: CheckedRecord) -> LedgerWarning:
     detail = (
         f"ignoring the watchdog record {record.name}: its signature does not match the configured key and fleet name. "
-        f"If the fault in this record does not appear in `{simian('status')}`, check its target for leftover changes. "
+        f"If `{simian('status')}` does not list the fault, check the target for leftover changes. "
         "Then delete the record"
     )
     return LedgerWarning("forged-record", f"{record.name}\0{record.text}", detail)

@@ -167,9 +167,7 @@ class LedgerlessRevert(Value):
             try:
                 for target, mark in platform.marked(scopes.get(name, frozenset())):
                     if mark is None:
-                        doubts.append(
-                            f"{target} has an invalid fault mark (annotation or tag); check for leftover changes"
-                        )
+                        doubts.append(f"{target} has an invalid fault annotation or tag; check for leftover changes")
                         continue
                     fault = Fault(mark.kind, target, undo=mark.undo)
                     yield OrphanedFault(run_of_mark(mark), fault, mark, MARK)
@@ -201,8 +199,8 @@ def _old_mark(orphan: OrphanedFault) -> str:
     target, fault, end = orphan.fault.target, orphan.fault.kind, orphan.mark.deadline
     undo = simian("revert {}", orphan.run.id)
     return (
-        f"{target} still has a fault mark (annotation or tag) for {fault}. The mark expired on {end:%Y-%m-%d} and may "
-        "come from an old copy of the object, so no revert was attempted. If the fault is still active, run "
+        f"{target} still has a fault annotation or tag for {fault}. The fault was not reverted, because it expired on "
+        f"{end:%Y-%m-%d} and the object may have been restored from an old copy. If the fault is still active, run "
         f"`{undo}`. Otherwise, {_how_to_remove_mark(target)}"
     )
 

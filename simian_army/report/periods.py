@@ -242,7 +242,7 @@ def _follow_ups(open_remedies: Sequence[Cause], came_back: Sequence[Recurrence])
     same = Counter(each.same for each in came_back)
     counts = {
         "Recurring causes": same["cause"],
-        "Failures that recurred after an analysis": same["failure"],
+        "Failures that recurred after being analysed": same["failure"],
         "Open remedies": len(open_remedies),
     }
     return "".join(f" {what}: {count}." for what, count in counts.items() if count)

@@ -348,7 +348,7 @@ def _judgement(events: Iterable[AuditEvent]) -> Judgement | None:
 def _judge_check(judgement: Judgement | None) -> Iterator[CheckResult]:
     if judgement:
         yield CheckResult(
-            "affected members compared with others", STATUS_OF_VERDICT[judgement.verdict], judgement.reason
+            "affected replicas compared with unaffected ones", STATUS_OF_VERDICT[judgement.verdict], judgement.reason
         )
 
 
@@ -385,7 +385,7 @@ def _advice(
         yield from (step for group in bad for step in to_look_at(group))
         if result.state == INJECTED:
             yield Advice(
-                "The step expected a denial, but the fault was injected. Review the guard settings",
+                "The fault should have been denied, but it was injected. Review the guard settings",
                 simian("why TARGET"),
             )
             return

@@ -154,7 +154,10 @@ class SteadyStateRecord(Struct):
             if answer and answer.sample.fine:
                 self._add("before", answer)
             elif answer:  # the request load itself would break the steady state, even without a fault
-                stream.slowed = f"the request rate was lowered, as requests failed before the fault: {answer.detail}"
+                stream.slowed = (
+                    "the request rate was lowered because requests were already failing before the fault: "
+                    f"{answer.detail}"
+                )
         if any(stream.slowed for stream in streams):
             clock.wait(threading.Event(), EVERY)  # let the server work off its backlog
         return NO_REASON

@@ -13,11 +13,11 @@ NAMED = 3
 """The maximum number of pods or workloads to list by name in one sentence."""
 
 _EXCUSES: Mapping[Excuse, str] = {
-    Excuse.INTENDED: "a fault intentionally stopped the pod",
+    Excuse.INTENDED: "the pod was stopped intentionally, as part of a fault",
     Excuse.UNSTABLE: "the pod was not stable before the fault",
     Excuse.BATCH: "the pod's containers are expected to exit, as in a Job",
     Excuse.NO_ERROR: "the container did not fail",
-    Excuse.NOT_OPTED_IN: "the pod's workload is a client of the target and has not opted in",
+    Excuse.NOT_OPTED_IN: "the pod belongs to a client workload that has not opted in",
     Excuse.OTHER_FAULT: "the pod is a client of the target, and another fault may have affected it",
     Excuse.SINGLE_POD: "only one pod of a client workload crashed, which may be a coincidence",
 }

@@ -148,7 +148,10 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is not ready: {waits[0].reason.rstrip('.')}{more}."
         return Readiness(name, "not ready", reason, waits, checked, known=True)
     if not ledger.is_in_use():
-        why = f"no agent has used the ledger {label}, except possibly for dry runs. Use the same ledger as your agent"
+        why = (
+            f"the ledger {label} has not been used by an agent (dry runs do not count). Configure the same ledger as "
+            "your agent"
+        )
         return replace(unknown(name, why), known=False)
     if records.error:
         return replace(unknown(name, f"the watchdog's records cannot be read: {records.error}"), checked=checked)

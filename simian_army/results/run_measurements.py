@@ -336,7 +336,7 @@ def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Con
         for item in earlier
         if item.stage != "before" and not item.tolerated and any(sample.fine is False for sample in item.samples)
     }
-    reason = "measurements are incomplete: the process taking them exited mid-run, and another process took over"
+    reason = "measurements are incomplete, because the original process exited mid-run and another one took over"
     if not conclusion.probes and any(item.probe == JUDGE for item in earlier):  # the monkey has only a judge
         reason = "the process that was comparing the metrics exited before finishing"
     lost = {item.probe for item in earlier} - {probe.probe for probe in conclusion.probes}

@@ -130,7 +130,9 @@ def _success(run: RunRecord) -> str:
     basis = ", and ".join(filter(None, (recovered, measured)))
     is_counted_elsewhere = run.is_part and not run.requests
     evidence = (
-        "requests are counted only for the game day as a whole" if is_counted_elsewhere else evidence_text(run.requests)
+        "requests are counted for the whole game day, not per step"
+        if is_counted_elsewhere
+        else evidence_text(run.requests)
     )
     return " ".join(sentence(part) for part in (reverted, "; ".join(filter(None, (basis, evidence)))) if part)
 

@@ -29,7 +29,7 @@ REASONS: dict[State, str] = {
     "failed": "{fault} (run {run}) failed at {time}, and no analysis has been recorded: {detail}",
 }
 
-ANALYSE = "Before you release anything, even a fix, record the failure's cause and remedy", "analyse {}"
+ANALYSE = "Record the failure's cause and remedy before the next release, even if that release is the fix", "analyse {}"
 NEXT_STEPS: dict[State, tuple[str, str]] = {
     "held": ("Wait until the fault ends, or revert it now", "revert {}"),
     "stuck": (

@@ -42,7 +42,7 @@ def test_a_key_is_written_once(secrets: OwnSecrets) -> None:
     assert "wrote a new fleet key" in write_key(secrets, "home", "key", "key")
     first = key(secrets)
     assert len(first) == 64
-    assert write_key(secrets, "home", "key", "key") == "the Secret home/key already has a fleet key"
+    assert write_key(secrets, "home", "key", "key") == "the Secret home/key already contains a signing key"
     assert key(secrets) == first
 
 
@@ -72,4 +72,4 @@ def test_of_two_agents_that_start_at_once_one_makes_the_key(
         return found
 
     monkeypatch.setattr(OwnSecrets, "get_secret", get_secret)
-    assert write_key(secrets, "home", "key", "key") == "the Secret home/key already has a fleet key"
+    assert write_key(secrets, "home", "key", "key") == "the Secret home/key already contains a signing key"

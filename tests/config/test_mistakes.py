@@ -259,7 +259,7 @@ MISTAKES = {
         ("{expires: 59s}", ".expires: must be at least 1 min "),
     ],
     "monkeys[2].approval": [("{}", ": approval is not supported on aws, because approvals rely on Kubernetes annotations")],
-    "monkeys[0].announce": [("15m", ": a fault that requires approval cannot be announced")],
+    "monkeys[0].announce": [("15m", ": `announce` cannot be combined with `approval`")],
     "monkeys[1].announce": [
         ("", ": is empty"),
         ("59s", ": must be at least 1 min"),
@@ -281,7 +281,7 @@ MISTAKES = {
         ),
     ],
     "monkeys[2].judge": [
-        (CLOUD_JUDGE.replace("$members", "i-1") + "every: 1m}", ".metrics[0].dimensions: one dimension must be set to $members"),
+        (CLOUD_JUDGE.replace("$members", "i-1") + "every: 1m}", ".metrics[0].dimensions: one dimension must have the value $members"),
         (CLOUD_JUDGE + "every: 90s}", ".every: must be a whole number of minutes for CloudWatch"),
         (CLOUD_JUDGE + "control: [web]}", ".every: a fault lasting 300 s yields too few samples"),
     ],

@@ -158,7 +158,7 @@ def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
             assert "✗ Not reverted" in visitor.get().text
             assert UNKNOWN in visitor.get().text
             assert (
-                f"node-cordon on node node-a (run {run}) may have caused lasting damage, and no recovery"
+                f"node-cordon on node node-a (run {run}) may have caused lasting damage, and recovery has not"
                 in visitor.get().text
             )
 
@@ -220,13 +220,13 @@ def test_a_fault_that_only_the_watchdog_knows_is_red(shop: Shop) -> None:
 
 def test_it_is_unknown_if_the_records_cannot_be_read_or_the_agent_has_another_ledger(shop: Shop) -> None:
     with shop.app(), visiting(shop) as visitor:  # it leads, and has written nothing into this ledger
-        assert f"{UNKNOWN} The ledger shows no active faults but may be incomplete." in visitor.get().text
+        assert f"{UNKNOWN} The ledger shows no active faults, but it may be incomplete." in visitor.get().text
         assert "uses a different ledger" in visitor.get().text
     shop.configure(CORDON_NODES, more="watchdog: {namespace: shop}")
     with visiting(shop) as visitor:
         assert GREEN in visitor.get().text
         with shop.refusing("/secrets"):
-            assert "but may be incomplete. the watchdog's records cannot be read" in visitor.get().text
+            assert "but it may be incomplete. the watchdog's records cannot be read" in visitor.get().text
 
 
 @pytest.mark.parametrize("reading", ["find_leader", "find_forgotten"])

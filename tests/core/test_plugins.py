@@ -42,7 +42,7 @@ def test_a_monkey_that_cannot_be_made_is_a_mistake_in_the_configuration() -> Non
         raise KeyError("home")
 
     for make, mistake in (
-        (object, "odd does not implement the simian_army.Monkey protocol: missing name, needs, want, propose"),
+        (object, "odd does not implement the simian_army.Monkey protocol: it is missing name, needs, want, propose"),
         (failing, "odd cannot be created: KeyError: 'home'"),
     ):
         assert try_to_create(Plugin("monkey", "odd", "theirs", make), {})[1] == [("", mistake, "")]

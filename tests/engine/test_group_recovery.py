@@ -158,7 +158,7 @@ def test_a_fault_that_cannot_be_reverted_has_its_outcome_when_its_group_recovers
     fault_holder = unknown.fault_holder()
     fault_holder.hold(
         unknown.inject_into("web"),
-        Reason(Code.INJECTION_UNKNOWN, "it is unknown whether the fault was injected: cut off"),
+        Reason(Code.INJECTION_UNKNOWN, "cannot determine whether the fault was injected: cut off"),
     )
     watch(unknown, fault_holder, 1)
     assert unknown.ledger.phases() == ["unknown"]
@@ -270,7 +270,7 @@ def test_after_a_restart_the_remaining_time_counts(
     ("phase", "data", "outcome", "detail"),
     [
         (Phase.STUCK, {"tries": 6}, "bad", "the fault could not be reverted; back"),
-        (Phase.UNKNOWN, {}, "bad", "it is unknown whether the fault was injected"),
+        (Phase.UNKNOWN, {}, "bad", "cannot determine whether the fault was injected"),
         (Phase.FAILED, {}, "bad", "the fault's last recorded event is 'failed'"),
         (Phase.CLOSED, {"recovered": 12.0}, "clean", "back"),
         (Phase.CLOSED, {"recovered": 301.0}, "bad", "observed after 301.0 s"),

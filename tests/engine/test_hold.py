@@ -197,7 +197,7 @@ def test_an_injection_that_may_have_happened_is_reverted_and_a_refused_one_is_no
         raise ConnectionError("cut off")
     fault_holder.tick()
     assert setup.kind.reverts == ["b"]
-    assert "it is unknown whether the fault was injected: cut off" in setup.ledger.events[-1].data["why"]
+    assert "cannot determine whether the fault was injected: cut off" in setup.ledger.events[-1].data["why"]
 
 
 def test_a_fault_whose_effect_somebody_undid_ends_unless_it_has_not_taken_effect_yet() -> None:

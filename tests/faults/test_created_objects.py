@@ -106,9 +106,9 @@ def test_the_policy_is_deleted_again_if_the_pod_cannot_be_labelled(pod: FakePort
     [
         ([daemonset("calico-node")], "", True, "kube-system/calico-node is ready on 2 of 2 nodes"),
         ([daemonset("calico-node", ready=1)], "", False, "yet: kube-system/calico-node is ready on 1 of 2 nodes"),
-        ([daemonset("calico-node", nodes=0, ready=0)], "", False, "found no network plugin"),
+        ([daemonset("calico-node", nodes=0, ready=0)], "", False, "could not detect a network plugin"),
         ([daemonset("ours")], "kube-system/ours", True, "kube-system/ours is ready"),
-        ([daemonset("calico-node")], "kube-system/ours", False, "found no network plugin"),
+        ([daemonset("calico-node")], "kube-system/ours", False, "could not detect a network plugin"),
     ],
 )
 def test_a_policy_has_an_effect_if_a_network_plugin_is_ready_on_all_its_nodes(
@@ -120,7 +120,7 @@ def test_a_policy_has_an_effect_if_a_network_plugin_is_ready_on_all_its_nodes(
 
 def test_a_network_plugin_that_may_not_be_read_is_unknown(pod: FakePort, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pod, "list_namespace", Mock(side_effect=Forbidden("is not allowed to list daemonsets")))
-    assert "found no network plugin" in observe_enforcement(pod, "").detail
+    assert "could not detect a network plugin" in observe_enforcement(pod, "").detail
 
 
 # Hogs

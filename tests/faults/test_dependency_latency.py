@@ -109,7 +109,7 @@ def test_there_is_an_effect_once_a_client_has_connected() -> None:
         waiting.detail == f"{measured}; no client has connected yet; clients are affected once their DNS caches expire"
     )
     there = describe_effect(reports(5432, MEASURED), NOW)
-    counted = "3 connections went through the proxy pods; connections opened before the fault bypassed them"
+    counted = "3 connections went through the proxy pods; connections opened before the fault were not affected"
     assert (there.holds, there.detail) == (True, f"{measured}; {counted}")
 
 

@@ -213,7 +213,7 @@ def test_the_cookies_that_openshift_adds_by_default_are_a_warning() -> None:
         port = used_by(**{"routes.route.openshift.io": [route]})
         return find_endpoint_users(port, port.obj).warnings
 
-    assert warnings({})[0].startswith("Route x uses OpenShift's default session affinity, which will not work")
+    assert warnings({})[0].startswith("Route x uses session affinity (the OpenShift default), so users may lose")
     assert not warnings({"haproxy.router.openshift.io/disable_cookies": "true"})
 
 

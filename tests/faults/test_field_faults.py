@@ -143,7 +143,7 @@ def test_a_value_that_a_webhook_altered_is_reverted_at_once(example: Example) ->
     kind, fault, mark = port.prepare(example.fault, example.params)
     for value in example.values:
         port.webhook = partial(port.write, value)
-        with pytest.raises(Refused, match=r"changed the value that was sent for .*; reverted"):
+        with pytest.raises(Refused, match=r"stored a different value for .*; reverted"):
             kind.inject(fault, mark)
         assert port.without_mark() == before
         assert port.nearby["secret"] == []

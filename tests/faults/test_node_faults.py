@@ -186,7 +186,7 @@ def test_a_taint_that_somebody_changed_is_kept() -> None:
     port = node()
     kind, fault, mark = port.inject("node-taint")
     port.obj["spec"]["taints"][0]["value"] = "changed"
-    assert "changed by another user or controller" in kind.revert(fault, mark).detail
+    assert "another user or controller removed or changed" in kind.revert(fault, mark).detail
     assert port.obj["spec"]["taints"] == [{**TAINT, "value": "changed"}]
 
 

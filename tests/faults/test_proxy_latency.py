@@ -84,9 +84,9 @@ def test_a_revert_removes_our_toxic_and_names_what_others_did_meanwhile() -> Non
     detail = kind.revert(FAULT, MARK).detail
     assert [toxic["name"] for toxic in port.toxics] == ["new"]
     for part in (
-        "left in place: new",
+        "kept the toxics that another client added: new",
         "removed by another client: theirs",
-        "the revert did not re-enable it",
+        "and was left disabled",
     ):
         assert part in detail
     port.proxy = None

@@ -236,7 +236,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
             "front already selects the pod for ingress.* fail to block .* direction: egress$",
         ),
         (pod(policies=[policy("Egress")]), {"peers": {"app": "a"}}, "for egress.* would allow .* direction: ingress$"),
-        (pod(policies=[policy("Ingress", "Egress")]), {}, "for ingress and egress, .* the existing one allows$"),
+        (pod(policies=[policy("Ingress", "Egress")]), {}, "for ingress and egress, .* the existing policy allows$"),
     ],
     "node-cordon": [(node(unschedulable=True), {}, "already cordoned")],
     "node-drain": [(node(), {"grace": "3"}, "whole number of seconds")],

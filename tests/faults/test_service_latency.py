@@ -136,7 +136,7 @@ def test_a_revert_restores_the_selector_first_and_then_waits_for_the_last_measur
     assert cluster.kind.revert(fault, mark).detail == (
         "spec.selector restored, proxy pods deleted; requested 300 ms; measured p50 1 ms before, 302 ms during (p99 340 "
         "ms), 1.2 ms after; 80 connections (including 18 of 18 probe requests) went through the proxy pods; "
-        "connections opened before the fault bypassed them"
+        "connections opened before the fault were not affected"
     )
 
 
@@ -204,7 +204,7 @@ def during(requests: int, failed: int, p50: float, p99: float) -> SidecarStatus:
 
 
 FEW = "measured p50 1 ms before, 1 ms now (p99 2 ms), but there were too few requests to detect an effect"
-COUNTED = "; 40 connections went through the proxy pods; connections opened before the fault bypassed them"
+COUNTED = "; 40 connections went through the proxy pods; connections opened before the fault were not affected"
 
 
 @pytest.mark.parametrize(
@@ -264,17 +264,27 @@ NONE, OTHER = "so no effect was observed", "all 9 requests failed now, so the ef
         ({"reset": 0, "latency": 300}, during(9, 0, 302, 340), False, NONE),
         ({"data_limit": 0}, FAST, False, NONE),
         ({"data_limit": 500}, FAILED, True, "all 9 requests failed now"),
-        ({"data_limit": 500}, FAST, True, "not measured: the probe transfers too little data to show the effect"),
+        (
+            {"data_limit": 500},
+            FAST,
+            True,
+            "not measured: the probe transfers too little data to measure the fault's effect",
+        ),
         ({"jitter": 300, "latency": 0}, FAST, False, NONE),
         ({"jitter": 300, "latency": 0}, during(9, 0, 1, 250), True, "1 ms now (p99 250 ms)"),
         ({"latency": 300}, FAILED, False, OTHER),
         ({"latency": 300, "toxicity": 0.5}, FAILED, False, OTHER),
-        ({"bandwidth": 1}, FAST, True, "not measured: the probe transfers too little data to show the effect"),
+        (
+            {"bandwidth": 1},
+            FAST,
+            True,
+            "not measured: the probe transfers too little data to measure the fault's effect",
+        ),
         (
             {"bandwidth": 1},
             during(9, 1, 1, 2),
             True,
-            "not measured: the probe transfers too little data to show the effect",
+            "not measured: the probe transfers too little data to measure the fault's effect",
         ),
         ({"bandwidth": 1, "latency": 300}, FAST, False, NONE),
         ({"slice_size": 10}, FAILED, False, OTHER),
@@ -301,7 +311,10 @@ def test_the_fault_ends_early_if_no_proxy_pod_is_ready_or_slows_down() -> None:
     assert (gone.detail, gone.under_way) == ("none of the proxy pods is ready", False)
     ended = reports({}, SidecarStatus("ended", "the agent is silent"))
     early, due = describe_effect(ended, NOW), describe_effect(ended, NOW + HOUR)
-    assert (early.detail, early.under_way) == ("the proxy pods have ended the fault: the agent is silent", False)
+    assert (early.detail, early.under_way) == (
+        "the proxy pods have stopped applying the fault: the agent is silent",
+        False,
+    )
     assert due.under_way, "the clock of their node may be ahead of ours"
 
 

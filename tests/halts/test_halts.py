@@ -34,7 +34,7 @@ def test_any_source_halts_the_fleet_and_so_does_one_that_cannot_be_read() -> Non
         file.error = error
         halt = halt_reader(ledger, file).read_now().halt
         assert halt and halt.doubt
-        assert halt.reason.startswith("the file cannot be read, so faults are halted as a precaution: ")
+        assert halt.reason.startswith("the file cannot be read, so fault injection is halted as a precaution: ")
         assert halt.reason.endswith(str(error))
     ledger.halt("incident 7")
     halt = halt_reader(ledger, file).read_now().halt

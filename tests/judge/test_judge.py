@@ -71,8 +71,8 @@ def test_a_guard_that_changes_slowly_needs_more_time() -> None:
 
     assert problems == [
         (
-            "latency: at least 84 samples are needed because consecutive samples are correlated, "
-            "but the comparison would collect only 60"
+            "latency: the comparison would collect only 60 samples, "
+            "but needs at least 84 because consecutive samples are correlated"
         )
     ]
 

@@ -61,7 +61,7 @@ def test_a_fault_without_effect_proves_nothing(frontends: Frontends, tmp_path: P
     run = frontends.run(tmp_path, cut_off, frontends.steady_state("fragile"))
     assert (run.code, run.conclusion.result) == (INCONCLUSIVE, "inconclusive"), run.said
     assert "the fault had no effect" in run.conclusion.reason
-    assert "found no network plugin known to enforce NetworkPolicies" in run.conclusion.reason
+    assert "could not detect a network plugin that enforces NetworkPolicies" in run.conclusion.reason
 
 
 def test_the_judge_fails_a_fragile_application_and_ends_the_fault(judged: Frontends, tmp_path: Path) -> None:

@@ -52,7 +52,7 @@ OF_A_TEAM = {"scope": "shop", "author": "kubectl-annotate"}
         (
             replace(fault_event(), dry_run=True, embedded=True),
             "(shop-eu, dry run, embedded)",
-            ["dry run: no target was changed", "embedded: the cluster is simulated"],
+            ["dry run: no target was changed", "embedded mode: the cluster is simulated"],
         ),
     ],
     ids=["stuck", "halted", "halted by a team", "bad outcome", "dry run"],

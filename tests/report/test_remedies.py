@@ -143,7 +143,7 @@ def test_every_format_has_the_runs_and_whether_their_remedies_are_done(recorder:
     fail(recorder, "second")
     analyse(recorder, "second", "No room!", remedy="add two nodes", owner="bob")
     report = last_week(recorder)
-    assert report.summary.endswith("causes: 1. Failures that recurred after an analysis: 1. Open remedies: 1.")
+    assert report.summary.endswith("causes: 1. Failures that recurred after being analysed: 1. Open remedies: 1.")
     for form in (Format.MARKDOWN, Format.HTML, Format.JUNIT):
         text = write(report, form)
         assert text.count("add a node (owner: ann): done 2026-03-04") == 2

@@ -104,7 +104,7 @@ def test_a_place_may_be_unknown_or_none() -> None:
     unknown = check(Limits(per_zone=1))
     assert denied(unknown) == "the zone of pod shop/web-1 is unknown (per_zone)"
     assert unknown.fix and unknown.fix.text == (
-        "add the label topology.kubernetes.io/zone to the target's node and allow the agent to list nodes, or remove per_zone"
+        "add the label topology.kubernetes.io/zone to the target's node and grant the agent permission to list nodes, or remove per_zone"
     )
     of_a_proxy = check(Limits(per_zone=1), target=proxy()).fix
     assert of_a_proxy and of_a_proxy.text == "remove per_zone"

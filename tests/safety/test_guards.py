@@ -83,7 +83,7 @@ def test_a_fault_that_destroys_something_for_good_must_be_allowed_by_name() -> N
         == "not applicable: anything that pod-evict destroys is replaced automatically"
     )
     assert allowed(guard(scene(instance(), "rollout-restart"))).endswith("is replaced automatically")
-    assert "destroys this target permanently" in denied(guard(scene(instance(), "pod-evict")))
+    assert "permanently destroys the target" in denied(guard(scene(instance(), "pod-evict")))
     assert "cannot determine whether odd is reversible" in denied(guard(scene(kind="odd")))
     assert denied(guard(scene(kind="volume-wipe"))) == (
         "volume-wipe cannot be undone and is not listed in safety.allow_irreversible (empty)"
@@ -336,8 +336,11 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert verdict.fix and verdict.fix.value == "simian revert run-uid-x --force --reason TEXT"
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
-    assert "no stuck fault is of the same kind or on the same workload" in allowed(guard(scene(recent=[stuck(cart)])))
-    assert allowed(guard(scene(recent=[replace(stuck(), open=False)]))) == "no fault is stuck after a failed revert"
+    assert "are of other kinds and on other workloads" in allowed(guard(scene(recent=[stuck(cart)])))
+    assert (
+        allowed(guard(scene(recent=[replace(stuck(), open=False)])))
+        == "there are no stuck faults (faults that could not be reverted)"
+    )
     nodes = (node("n1"), node("n2"))
     assert denied(guard(scene(nodes[0], "node-taint", recent=[stuck("", target="uid-n2")], peers=nodes)))
 

@@ -253,7 +253,7 @@ def test_an_opt_in_of_its_own_is_needed_in_the_blast_radius_and_by_proxies() -> 
     guard = BlastRadiusGuard(own=OWN)
     assert NOT_ENOUGH in denied(guard(scene(node(), blast_radius=[web(ON, {}, {})])))
     assert allowed(guard(scene(node(), blast_radius=[web(EVICT, {}, {})])))
-    assert "requires shop-cart to be listed by name" in denied(
+    assert "shop-cart matches shop-*, but this fault requires its exact name" in denied(
         OptInGuard({"toxiproxy": ("shop-*",)}, own=OWN)(scene(proxy()))
     )
     assert allowed(OptInGuard({"toxiproxy": ("shop-*", "shop-cart")}, own=OWN)(scene(proxy())))

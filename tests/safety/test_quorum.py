@@ -42,8 +42,8 @@ def open_fault(name: str, kind: str = "pod-evict", phase: Phase = Phase.OBSERVED
     [
         (health(2, 2), ["web-2"], "are ready, earlier faults are about to stop 1 of them, and 1 must stay"),
         (health(1, 1), [], "and the group has no other pod (safety.quorum.spare_lone)"),
-        (health(4, 5), [], "and 1 is missing for reasons other than an injected fault (safety.quorum.whole)"),
-        (health(3, 5), [], "and 2 are missing for reasons other than an injected fault (safety.quorum.whole)"),
+        (health(4, 5), [], "and 1 is missing for reasons unrelated to fault injection (safety.quorum.whole)"),
+        (health(3, 5), [], "and 2 are missing for reasons unrelated to fault injection (safety.quorum.whole)"),
         (
             health(moving="1 of 3 pods are new"),
             [],
@@ -100,7 +100,7 @@ def test_what_a_fault_stops_decides_what_is_checked() -> None:
     )
     assert (
         denied(GUARD(scene(kind="odd")))
-        == "cannot determine what the odd fault would take down (its `unavailable` option is not set)"
+        == "cannot determine what the odd fault would make unavailable (its `unavailable` option is not set)"
     )
     by_effect = replace(GUARD, stops_by={"node-drain": lambda fault: NOBODY if fault.params else BLAST_RADIUS})
     assert denied(drain("web-1", guard=by_effect, group_health={}))

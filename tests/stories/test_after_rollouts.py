@@ -134,7 +134,7 @@ def test_what_cannot_be_read_is_read_again(shop: Shop, capsys: pytest.CaptureFix
         release(shop, "2")
         with shop.refusing("GET", "/namespaces/shop/replicasets"):
             assert look() == []
-        assert "could not schedule a run after this rollout; will retry" in capsys.readouterr().err
+        assert "could not schedule the post-rollout run; will retry" in capsys.readouterr().err
         assert look() == [WEB]
 
 

@@ -50,7 +50,7 @@ def test_owners_hear_of_a_fault_and_how_to_spare_their_workload_that_day(
         assert (announced.at, announced.workloads[0].spare) == (at, command)
         capsys.readouterr()
         why(["shop/web"], config=shop.config)
-        assert f"To exclude deployment shop/web from faults on that day: {command}" in " ".join(
+        assert f"To exclude deployment shop/web from faults on the day of the run: {command}" in " ".join(
             capsys.readouterr().out.split()
         )
 

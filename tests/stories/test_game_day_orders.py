@@ -103,7 +103,7 @@ def test_two_who_skip_together_skip_one_step(shop: Shop) -> None:
         assert ["has changed state, so the command was not applied" in error for error in errors] == [True, True]
         assert team.day.next_step == 3
         code, text = team.run("day", "skip", "--step", "2")
-        assert (code, text.split(": ")[1]) == (3, "`skip` would now apply to step 3, not step 2")
+        assert (code, text.split(": ")[1]) == (3, "`skip` was meant for step 2, but would now apply to step 3")
 
 
 def test_a_pause_can_be_ordered_and_a_timed_one_ended(shop: Shop) -> None:

@@ -116,7 +116,7 @@ def test_a_command_that_is_pasted_as_it_is_printed_gives_no_reason(shop: Shop) -
     assert run_simian("halt", "--reason", "TEXT", cwd=shop.folder).returncode == 0
     refused = run_simian("resume", "--reason", "TEXT", cwd=shop.folder)
     assert refused.returncode == 2
-    assert "replace TEXT" in refused.stderr
+    assert "replacing TEXT" in refused.stderr
     with shop.app() as app:
         assert [event.data["reason"] for event in events(app, Phase.HALTED)] == [NO_REASON]
 

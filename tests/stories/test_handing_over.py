@@ -127,7 +127,7 @@ def test_the_agent_counts_and_not_its_file(shop: Shop, capsys: pytest.CaptureFix
         capsys.readouterr()
         status(config=shop.config)
         printed = " ".join(capsys.readouterr().out.split())
-        assert "live: faults are real" in printed
+        assert "live: real faults are injected" in printed
         assert "the agent rejected a change to" in printed
 
 

@@ -264,7 +264,7 @@ def test_check_says_what_is_watched_and_what_would_follow(
     shop.configure(more=f"{page.immune().replace('}], rollback', second)}\n{notices}", dry_run=True)
     assert check(config=shop.config) == 0
     said = " ".join(capsys.readouterr().out.split())
-    assert "watched for 10 min; a dry run only reports which rollouts would be rolled back" in said
+    assert "watched for 10 min; in dry-run mode, failing rollouts are reported instead of being rolled back" in said
     assert (
         "immune/all applies to daemonset shop/log-agent, deployment shop/checkout, deployment shop/search and 1 more"
         in said

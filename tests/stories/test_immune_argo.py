@@ -59,7 +59,7 @@ def test_each_step_is_watched_for_its_own_time(canary: Shop, page: HealthPage) -
         break_page(system, page)
         assert (
             outcomes(app)[0].count(
-                "; aborted the rollout, so Argo Rollouts will return to revision 1; aborting does not restore the pod template"
+                "; aborted the rollout, so Argo Rollouts will return to revision 1; aborting the rollout does not restore the pod template"
             )
             == 1
         )
@@ -126,10 +126,7 @@ def test_what_argo_added_to_the_old_pods_is_not_restored(
         begin(canary, 2)
         set_status(canary, stableRS="hash2")
         break_page(system, page)
-        assert (
-            "rolled back to revision 1, but Argo might repeat the Rollout's steps because the agent could not skip them"
-            in outcomes(app)[0]
-        ), "no controller"
+        assert "rolled back to revision 1, but could not skip the Rollout's steps" in outcomes(app)[0], "no controller"
     restored = canary.get("Rollout", "app")["spec"]["template"]
     assert restored["metadata"]["labels"] == old["spec"]["template"]["metadata"]["labels"]
     assert restored["spec"]["affinity"] == {"podAntiAffinity": {required: [own]}}

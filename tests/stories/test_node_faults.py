@@ -198,7 +198,7 @@ def test_a_workload_gets_no_other_fault_until_its_drained_pods_are_back(shop: Sh
         shop.server.manager.startup = 60.0  # no new pod becomes ready
         assert run_monkey(app, "nodes").taken
         assert (
-            "1 is missing for reasons other than an injected fault (safety.quorum.whole)"
+            "1 is missing for reasons unrelated to fault injection (safety.quorum.whole)"
             in denials(run_monkey(app, "pods"))["quorum"]
         )
 

@@ -171,7 +171,7 @@ def test_a_missing_or_new_ledger_tells_nothing(shop: Shop) -> None:
     assert "simian.db does not exist" in ask(shop, "shop/web", "--allow-new")["reason"]
     assert simian(shop, "once", "pods").returncode == 0
     answer = ask(shop, "shop/web", "--allow-new")
-    assert (answer["exit_code"], "no agent has used the ledger" in answer["reason"]) == (4, True)
+    assert (answer["exit_code"], "has not been used by an agent" in answer["reason"]) == (4, True)
     (shop.folder / "simian.db").write_text("not a database, but long enough to be taken for one")
     assert ask(shop, "shop/web")["exit_code"] == 4
 

@@ -52,7 +52,7 @@ def test_the_agent_says_whether_faults_are_real(
             status(config=config, as_json=True)
             assert json.loads(capsys.readouterr().out)["config"]["dry_run"] is agent_is_dry
             status(config=config)
-            assert ("live: faults are real" in capsys.readouterr().out) is not agent_is_dry
+            assert ("live: real faults are injected" in capsys.readouterr().out) is not agent_is_dry
 
 
 def test_a_command_that_holds_a_fault_is_no_agent(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
@@ -64,7 +64,7 @@ def test_a_command_that_holds_a_fault_is_no_agent(shop: Shop, capsys: pytest.Cap
 
     with when_cordoned(shop, look):
         once("nodes", config=shop.config)
-    assert "live: faults are real" in seen[0]
+    assert "live: real faults are injected" in seen[0]
     assert "a one-off command such as `simian once`" in seen[0]
 
 
@@ -162,7 +162,7 @@ def test_a_fault_that_was_announced_is_shown_with_the_command_that_spares_its_wo
         agent.announce()
         assert re.search(
             r"announced: pod-evict on deployment shop/web at .*[\d:]+ CET \(in .*\) "
-            r"To exclude deployment shop/web from faults on that day: kubectl .* annotate deployment web -n shop simian-army/spare-on=",
+            r"To exclude deployment shop/web from faults on the day of the run: kubectl .* annotate deployment web -n shop simian-army/spare-on=",
             printed(shop, capsys),
         )
 

@@ -91,7 +91,7 @@ def test_whoever_lost_a_pod_sees_the_fault_and_the_label_that_allowed_it(shop: S
     answer = simian_why.text("shop/web")
     assert f"Last fault: pod-evict on {evicted.fault.target}" in answer
     assert f"allowed  opt-in: {OPT_IN}=enabled on" in answer
-    with pytest.raises(UsageError, match="if this is a deleted pod, specify its workload"):
+    with pytest.raises(UsageError, match="if this pod has been deleted, specify its workload"):
         simian_why.text(f"shop/{evicted.fault.target.name}")
 
 
@@ -262,7 +262,8 @@ def test_a_service_that_cannot_be_slowed_down_says_why_and_what_to_do(shop: Shop
     assert [change["guard"] for change in answer["to_allow"]["changes"]] == denied_by(answer)
     text = " ".join(simian_why.text("service shop/web").split())
     assert (
-        "spec.sessionAffinity is ClientIP: proxy pods would break affinity by hiding client IPs; set this field" in text
+        "spec.sessionAffinity is ClientIP: proxy pods hide client IPs, which would break session affinity; set this field"
+        in text
     )
     assert "spec.internalTrafficPolicy is Local: nodes without a proxy pod would drop the Service's traffic" in text
 

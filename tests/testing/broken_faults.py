@@ -244,7 +244,7 @@ class BelievesForgedMark(ServiceCut):
         return DONE
 
 
-@fails("mark_forged", "overwrote an existing fault mark")
+@fails("mark_forged", "overwrote the annotation or tag of another fault")
 class OverwritesMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         self.read_service(fault)
@@ -274,7 +274,7 @@ class UnmarksTooEarly(ServiceCut):
         return DONE
 
 
-@fails("timeouts", "the fault kind raised RuntimeError")
+@fails("timeouts", "the plug-in raised RuntimeError")
 class RaisesOtherErrors(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         try:

@@ -55,7 +55,7 @@ def test_a_limit_counts_whenever_it_was_broken(after: int) -> None:
     new = [0.1, 0.6, 0.7, *[0.1] * after]
     judged = judge_so_far([Metric("latency", role="guard", limit=0.5)], [new], [[0.1] * len(new)])
     assert judged.verdict == "fail"
-    assert "for two consecutive samples in the affected group; the limit is 0.5" in judged.reason
+    assert "the affected group breached the limit of 0.5 in two consecutive samples" in judged.reason
 
 
 def test_a_cold_start_does_not_count(judge: Judge) -> None:

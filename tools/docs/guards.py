@@ -38,6 +38,8 @@ def part(name: str) -> str:
     rows = []
     for guard in (*BUILT_IN, *STEPS):
         link = f"#{guard.name}" if guard.name in sections else ELSEWHERE.get(str(guard.name))
-        about = first_paragraph(guard).removeprefix("Deny faults ").removesuffix(".")
+        summary = first_paragraph(guard)
+        assert summary.startswith("Deny faults "), f'start the docstring of {guard.name} with "Deny faults"'
+        about = summary.removeprefix("Deny faults ").removesuffix(".")  # continues the column's heading
         rows.append((f"[`{guard.name}`]({link})" if link else f"`{guard.name}`", about))
     return table(("guard", "denies faults"), rows)

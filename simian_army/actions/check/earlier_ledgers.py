@@ -40,7 +40,7 @@ class ForgottenLedger(Value):
 
     def __str__(self) -> str:
         if not self.place.startswith(SQLITE):
-            return f"the configured ledger is empty, but another ledger was in use before (found its file {self.place})"
+            return f"the configured ledger is empty, but {self.place} indicates that a different ledger was used before"
         return (
             f"the previous ledger, {self.place}, has {' and '.join(self.in_force) or 'events'} that the "
             "current ledger lacks"

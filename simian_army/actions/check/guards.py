@@ -95,7 +95,7 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
             count = f"faults are denied on workloads whose metrics cannot be compared ({len(problems)} of {len(found)})"
             yield Evidence(holds=False, detail=f"the judge for {name}: {count}; {problems[0]}")
         elif found:
-            checked = f"can compare affected and unaffected replicas (workloads checked: {len(found)})"
+            checked = f"affected and unaffected replicas can be compared (workloads checked: {len(found)})"
             yield Evidence(holds=True, detail=f"the judge for {name} {checked}")
 
 

@@ -71,9 +71,9 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
     what = f"passed to {hook}"
     if responder.rollback:
         what = f"rolled back (or {what if hook else 'only reported'} if a GitOps tool manages the workload)"
-    untried = "; this check does not call the hook, because doing so could trigger your pipeline" if hook else ""
+    untried = "; the hook was not tested, because calling it could trigger your pipeline" if hook else ""
     return (
-        f"a dry run only reports which rollouts would be {what}"
+        f"in dry-run mode, failing rollouts are reported instead of being {what}"
         if is_dry_run
         else f"a failing rollout is {what}{untried}"
     )
@@ -94,7 +94,7 @@ def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequ
     """Report which workloads an ``immune.watch`` entry applies to, and try out its probes on the first of them."""
     if not own:
         why = (
-            "does not apply to any workload: either it matches none, or the ones it matches are all opted out, "
+            "does not apply to any workload: no workloads match, or all matches are opted out, "
             "protected or already covered by an earlier entry"
         )
         question = app.context.loaded.mistake(key, why, "check the names in this entry's `select` section")
@@ -104,7 +104,8 @@ def _check_entry(app: App, key: str, steady_state: RolloutSteadyState, own: Sequ
     for answer in steady_state.measure(own[:1]):
         if answer.sample.fine is False and not answer.tolerated:
             yield _note(
-                f"{key}: a steady-state probe is already failing and cannot detect a failed rollout ({answer.detail})"
+                f"{key}: a steady-state probe is already failing, so it cannot detect a failed rollout "
+                f"({answer.detail})"
             )
         else:
             yield Evidence(holds=answer.sample.fine is not None, detail=f"{key}: {answer.detail}")

@@ -206,8 +206,8 @@ def cluster_questions(loaded: LoadedConfig, cluster: Kubernetes) -> Iterator[Evi
             names = [str(found["metadata"]["name"]) for found in cluster.list_namespace(kind, "", OPT_OUT)]
             if names:
                 detail = (
-                    f"the label {OPT_OUT} on {kind} {', '.join(names)} does not protect any pods; "
-                    "to protect a pod, add the label to its workload too"
+                    f"the label {OPT_OUT} on {kind} {', '.join(names)} has no effect on pods; to exclude pods, also "
+                    "add the label to their workload"
                 )
                 yield Evidence(holds=True, detail=detail, facts={ASKED: True})
 

@@ -81,7 +81,7 @@ def _other_writers(
             yield _problem(
                 loaded,
                 found,
-                f"{ADVICE}. If this {noun} has replaced {writer}, the error will go away after the next run",
+                f"{ADVICE}. If this {noun} has replaced {writer}, this error will clear after the next run",
             )
 
 

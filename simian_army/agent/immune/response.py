@@ -85,7 +85,7 @@ class Responder(Value):
             if not is_dry_run:
                 plan = self._record(watch, rollout, plan, case)
         except AlreadyThere:
-            return Response(case, "not rolled back: this revision has already been rolled back once")
+            return Response(case, "not rolled back: this revision was already rolled back earlier")
         except SimianError as error:
             return Response(case, f"{'would not be' if is_dry_run else 'not'} rolled back: {error}")
         if is_dry_run:
@@ -180,7 +180,9 @@ class Responder(Value):
             return RollbackPlan((*abort, hand_over), aborts=can_abort)
         if abort:
             return RollbackPlan(
-                abort, f"aborting does not restore the pod template, so you still need to revert {change}", aborts=True
+                abort,
+                f"aborting the rollout does not restore the pod template, so you still need to revert {change}",
+                aborts=True,
             )
         _check_no_flagger(cluster, rollout)
         undo = argo.prepare_undo(cluster, rollout, found, deployment) if is_argo else None

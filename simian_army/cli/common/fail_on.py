@@ -33,9 +33,9 @@ FailOnOption = Annotated[
     FailOn | None,
     typer.Option(
         "--fail-on",
-        help="Exit with code 1 if a failed run still needs `simian analyse`, or if a fault could not be reverted. "
-        "This covers the target's runs, or the monkey's runs if you give no target. "
-        "With not-tested, also fail if nothing was tested.",
+        help="Exit with code 1 if a failed run has not been analysed (see `simian analyse`) or a fault could not be "
+        "reverted. Checks the target's runs, or the monkey's runs if no target is given. Use not-tested to also "
+        "fail if nothing was tested.",
     ),
 ]
 

@@ -31,7 +31,8 @@ ConfigFiles = Annotated[
         "--config",
         metavar="PATH",
         envvar=CONFIG_VARIABLE,
-        help="The configuration file. To use several fleets, repeat this option or specify a folder.",
+        help="The configuration file. To manage several fleets (installations), repeat this option or specify a "
+        "directory.",
     ),
 ]
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]

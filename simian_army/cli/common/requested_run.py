@@ -125,7 +125,7 @@ class RequestedRun(Struct):
             verdict = {"verdict": self.refused.as_json()} if self.refused else {}  # no other line follows a refusal
             output.dump({**output.event_json(event), **verdict})
         elif event.phase is Phase.SKIPPED and not event.target:
-            output.say(f"refused by the agent: {SkipData.of(event).reason}", "red")
+            output.say(f"the agent refused the request: {SkipData.of(event).reason}", "red")
         elif event.phase is Phase.DENIED and not event.target:
             print_summary(SummaryData.of(event))
         elif event.phase is Phase.FIRED:

@@ -88,7 +88,7 @@ def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
     is_watched = is_led and not record.conclusions and now - events[-1].at < STILL_WATCHED
     found = run_result(record)
     if found.word != "failed" and record.measured:  # the other results already name the workload
-        found = replace(found, later=(sentence(f"this result is for the rollout of {target_name(seen[-1])}"),))
+        found = replace(found, later=(sentence(f"this result applies to the rollout of {target_name(seen[-1])}"),))
     return LastRun(seen[-1], near(seen[-1].at, now, context.zone), found, detail_of(seen[-1]) if is_watched else "")
 
 

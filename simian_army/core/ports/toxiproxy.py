@@ -112,7 +112,7 @@ PARAMS: Mapping[str, Param] = {
     # 0 is rejected: toxiproxy servers disagree on whether it means no connections or all of them.
     "toxicity": Param(
         float,
-        "fraction of connections to affect; connections are chosen independently for each toxic and direction",
+        "fraction of connections to affect; applied separately to each toxic and direction",
         default=1.0,
         above=0,
         most=1,

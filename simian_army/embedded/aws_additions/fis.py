@@ -112,7 +112,12 @@ class Fis(Addition):
 
     def get_safety_lever(self, request: AwsRequest) -> Body:
         """Return the FIS safety lever. The simulation has only one."""
-        return {"safetyLever": {"id": request.params["id"], "state": {"status": self.lever, "reason": "set by a test"}}}
+        return {
+            "safetyLever": {
+                "id": request.params["id"],
+                "state": {"status": self.lever, "reason": "state set by the test suite"},
+            }
+        }
 
     def _chosen(self, experiment: Body) -> dict[str, list[str]]:
         targets = experiment["targets"].items()

@@ -57,7 +57,7 @@ class ZonalShifts(Addition):
         if zone not in self._zones(arn):
             raise AwsError("ValidationException", f"InvalidAz: {zone}")
         if lasts is None or lasts > _LONGEST or len(comment) > _LONGEST_COMMENT:
-            raise AwsError("ValidationException", "expiresIn is invalid, or comment is too long")
+            raise AwsError("ValidationException", "`expiresIn` is invalid, or `comment` is too long")
         if any(shift["shiftType"] == MANUAL for shift in self.active(arn)):
             raise AwsError("ConflictException", "ZonalShiftAlreadyExists", 409)
         for shift in self.active(arn):

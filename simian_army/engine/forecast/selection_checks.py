@@ -26,7 +26,7 @@ CORRECT_LABELS = Fix(
 
 
 class PaceCheck(Value):
-    """Deny a fault if this run skips the target's group, such as its Deployment.
+    """Deny faults on groups (such as Deployments) that are not due for a fault in this run.
 
     The monkey's `each_group` setting controls how often a group is selected. ``members`` are the group's eligible
     targets.
@@ -51,7 +51,9 @@ class PaceCheck(Value):
         reason = self.pacing.reason_to_skip(turn, selection_group_of(scene.fault.target), pace)
         unit = "working day" if pace.working else "day"
         least = f", with a minimum gap of {pace.least} {unit}{'s' if pace.least > 1 else ''}" if pace.least else ""
-        allowed = f"the group is selected at random ({pace}{least}); you can start a manual run at any time"
+        allowed = (
+            f"faults on this group are scheduled at random ({pace}{least}); you can start a manual run at any time"
+        )
         return Verdict(GUARD, not reason, reason or allowed)
 
 
@@ -78,7 +80,7 @@ class EmptyModeCheck(Value):
 
 
 class DryRunCheck(Value):
-    """Report dry-run mode as a denial, so that ``simian why`` can explain why nothing is injected.
+    """Deny faults in dry-run mode, so that ``simian why`` can explain why nothing is injected.
 
     ``monkey`` is the name of the monkey that is in dry-run mode, or empty if the whole fleet is. ``also`` describes
     any other setting that must be changed before real faults can be injected.
@@ -95,7 +97,7 @@ class DryRunCheck(Value):
         subject = "the fleet"
         change = (
             "set `dry_run: false` in the configuration; "
-            "all monkeys then inject real faults, except those that set `dry_run: true` themselves"
+            "this enables real faults for every monkey that does not override the setting"
         )
         if self.monkey:
             subject = f"monkey {self.monkey}"

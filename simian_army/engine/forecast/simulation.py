@@ -62,7 +62,7 @@ class HeldTargetGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny if a run has an active fault on the target."""
         run = self.simulated_ledger.holder(scene.fault.target.id)
-        reason = f"run {run} has an active fault on the target" if run else "the target has no active fault"
+        reason = f"the target already has an active fault from run {run}" if run else "the target has no active fault"
         return Verdict(self.name, not run, reason)
 
 
@@ -90,7 +90,7 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            reason = "not checked: there are too many targets to look up for one plan"
+            reason = "not checked: the plan has reached its limit on target lookups"
             return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)

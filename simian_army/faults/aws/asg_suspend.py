@@ -47,9 +47,7 @@ class AsgSuspend(Value):
     params: ClassVar[Params] = {
         "processes": Param(list[str], "processes to suspend", default=["Launch", "Terminate"], choices=PROCESSES)
     }
-    undo: ClassVar[Mapping[str, str]] = {
-        "processes": "the scaling processes that the fault suspends and the revert resumes"
-    }
+    undo: ClassVar[Mapping[str, str]] = {"processes": "the scaling processes to suspend for the duration of the fault"}
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
         ("autoscaling:CreateOrUpdateTags",),
@@ -120,7 +118,7 @@ class AsgSuspend(Value):
             self.port.unmark(fault.target, mark)
             steps.append("mark removed")
             return None
-        unchanged = "nothing to undo: the Auto Scaling group has no tags or suspended processes from this run"
+        unchanged = "nothing to undo: this run left no tags or suspended processes on the Auto Scaling group"
         detail = f"{', '.join(steps)} (verified)" if steps else unchanged
         return Evidence(holds=True, detail=detail, facts={"suspended": suspended})
 

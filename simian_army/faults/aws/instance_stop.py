@@ -107,7 +107,7 @@ class InstanceStop(Value):
     }
     undo: ClassVar[Mapping[str, str]] = {
         "state": "the instance's previous state, which is always `running`",
-        "schedule": "true if an automatic restart is scheduled in EventBridge Scheduler; the revert cancels it",
+        "schedule": "whether an automatic restart was scheduled in EventBridge and must be cancelled on revert",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,

@@ -23,7 +23,6 @@ class TaskStop(MomentaryFault):
     - Ends when the service has its desired number of healthy tasks again.
     - Denied for a standalone or protected task, or a service's only task. Also denied during a deployment or after a
       failed deployment. See [ECS tasks](../guides/aws.md#ecs-tasks).
-    - The stop reason names the fleet and run.
     """
 
     name: ClassVar[str] = "task-stop"
@@ -72,7 +71,9 @@ class TaskStop(MomentaryFault):
         """Warn if the task belongs to a daemon service, because no other task takes over its work."""
         if not fault.target.facts.get("daemon"):
             return ()
-        return ("this is a daemon task: its container instance runs without the daemon until ECS replaces the task",)
+        return (
+            "this is a daemon task: its container instance will run without the daemon until ECS replaces the task",
+        )
 
     def inject(self, fault: Fault, mark: Mark) -> None:
         with last_check("no task was stopped"):

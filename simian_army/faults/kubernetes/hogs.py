@@ -54,8 +54,8 @@ class HogFault(KubernetesFault):
     )
     params = {"image": Param(str, "container image; must include sh, dd and sleep", default="busybox:1.37")}
     undo = {
-        "struck": "the target's identity, used to verify the signature in the fault's annotation",
-        "bearers": "the pod that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
+        "struck": "the target's identifier, used to verify the signature of the fault's annotation",
+        "bearers": "the pod created by the fault, as `KIND/NAMESPACE/NAME`",
     }
     permissions = allow("get,list,create,delete", "pods")
     revert_permissions = allow("get,delete", "pods")
@@ -85,7 +85,7 @@ class HogFault(KubernetesFault):
         """Check whether the hog pod is ready, which means that it is consuming the requested CPU or memory."""
         pod = CreatedObject(self.port, "pod", fault).read()
         if pod is None:
-            return Evidence(holds=False, detail="the pod that generates the load does not exist")
+            return Evidence(holds=False, detail="the load-generating pod does not exist")
         phase, ready = str((pod.get("status") or {}).get("phase", "Unknown")), is_ready(pod)
         state = "Running and ready" if ready else "Running, not ready yet" if phase == "Running" else phase
         reason = waiting_reason(pod)

@@ -60,7 +60,7 @@ class JobSuspend(FieldFault):
     def warnings(self, fault: Fault) -> Iterator[str]:
         """Yield the base class's warnings, and warn that the Job's unfinished work will restart."""
         yield from super().warnings(fault)
-        yield "any work that the Job's pods have not finished will start over when the Job is resumed"
+        yield "any unfinished work in the Job's pods will start over when the Job is resumed"
 
     def observe(self, fault: Fault) -> Evidence:
         changed, job = observe_field(self.port, fault, self.change(fault.undo or {}))

@@ -79,6 +79,6 @@ class NodeCordon(KubernetesFault):
         node = read_target(self.port, fault)
         if is_cordoned(node):
             raise Refused(
-                f"{fault.target} is already cordoned, so the revert would uncordon a node that should stay cordoned"
+                f"{fault.target} is already cordoned, and reverting the fault would unintentionally uncordon it"
             )
         return node

@@ -63,7 +63,7 @@ class NodeTaint(KubernetesFault):
             choices=("NoSchedule", "PreferNoSchedule", "NoExecute"),
         ),
     }
-    undo = {"taint": "the taint that the fault adds: key, effect, and value if it has one", **UNDO_ANNOTATIONS}
+    undo = {"taint": "the taint that the fault adds: its key, effect and optional value", **UNDO_ANNOTATIONS}
     permissions = (*allow("get,list,patch", "nodes"), *allow("list", "pods"))
     revert_permissions = allow("get,patch", "nodes")
     cluster_permissions = allow("list", "pods")
@@ -181,8 +181,7 @@ def _remove_taint(node: Json, undo: Json) -> UndoPatch:
     if index is None:
         return replace(
             release,
-            summary="the taint was removed or changed by another user or controller, "
-            f"and that change was kept{release.summary}",
+            summary=f"another user or controller removed or changed the taint, so it was left as is{release.summary}",
         )
     path = "/spec/taints" if len(taints) == 1 else f"/spec/taints/{index}"
     unchanged = {"op": "test", "path": f"/spec/taints/{index}", "value": taints[index]}

@@ -100,7 +100,7 @@ class PodFailure(KubernetesFault):
         present, marked = changed >= len(undo.get("images", {})), marks.is_marked(pod)
         if not (present and marked):
             return marks.marked_evidence(
-                f"the fault has replaced the image of {counted(changed, 'container')}",
+                f"the image has been replaced in {counted(changed, 'container')}",
                 is_changed=present,
                 is_marked=marked,
             )

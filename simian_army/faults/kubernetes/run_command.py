@@ -77,5 +77,7 @@ class RunCommand(MomentaryFault):
     def observe(self, fault: Fault) -> Evidence:
         result = self._results.get(fault.target.id)
         if result is None:
-            return Evidence(holds=False, detail="the result is available only to the process that ran the command")
+            return Evidence(
+                holds=False, detail="the command was run by another process, so its result is not available"
+            )
         return Evidence(result.code == 0, f"the command was run: {result.detail}")

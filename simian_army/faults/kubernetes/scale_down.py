@@ -65,7 +65,7 @@ class ScaleDown(FieldFault):
         return pods_of_workload(fault.target)
 
     def most_unavailable(self, fault: Fault) -> int:
-        """Return how many pods the scale-down removes."""
+        """Return the number of pods that the scale-down removes."""
         replicas = fault.target.facts.get("replicas")
         if not isinstance(replicas, int):
             raise PlatformError(f"{fault.target} does not specify a replica count (spec.replicas)")
@@ -79,8 +79,7 @@ class ScaleDown(FieldFault):
         new_replicas = wanted.of(replicas)
         if new_replicas >= replicas:
             raise Refused(
-                f"{fault.target} has a replica count of {replicas}, and the fault would keep {new_replicas}, "
-                "so there is nothing to scale down"
+                f"{fault.target} has nothing to scale down (current replicas: {replicas}, requested: {new_replicas})"
             )
         _expect_kept_claims(fault, workload)
         self._expect_no_autoscaler(fault, new_replicas)

@@ -34,7 +34,6 @@ class ZoneOutage(KubernetesFault):
     """Cordon all nodes of one zone and evict their pods, as `node-drain` does. The target is any node of the zone.
 
     - Takes effect once all nodes are cordoned and the first pod, if there is any to evict, is terminating or gone.
-    - Denied for a zone with more than `max_percent` of all nodes.
     - A zone is protected if it contains the agent's node, or a node with `simian-army/opt-out`.
     - A node that joins the zone later is not cordoned.
     - Evictions stop when the fault's duration (`hold`) is over, or after 2 minutes (about 3,000 pods).
@@ -61,9 +60,10 @@ class ZoneOutage(KubernetesFault):
     undo = {
         **NodeDrain.undo,
         "zone": "the name of the zone",
-        "struck": "the target's identity, used to verify the signature in the fault's annotation",
-        "bearers": "the UIDs of all nodes that the fault cordons and marks with its own annotation",
-        "annotated": "for each autoscaler annotation, the nodes that already had it (as indexes into `bearers`)",
+        "struck": "the target's identifier, used to verify the signature of the fault's annotation",
+        "bearers": "the UIDs of all nodes that the fault cordons and annotates",
+        "annotated": "the nodes that already had each autoscaler annotation before the fault, "
+        "as indexes into the node list (`bearers`)",
     }
     permissions = NodeDrain.permissions
     cluster_permissions = NodeDrain.cluster_permissions

@@ -305,7 +305,11 @@ class Controller(Struct):
         """
         order = status.order or before.order
         if _is_new_order(obj, before) and not status.order:
-            usual = "Done: suspended until you remove the `stop` annotation." if is_held_back(obj) else NOT_NOW
+            usual = (
+                "Done: the GameDay is suspended until you remove the `stop` annotation."
+                if is_held_back(obj)
+                else NOT_NOW
+            )
             order = self._unwritten_answer(obj) or OrderStatus(obj.order, usual)
         is_dry_run = status.dry_run if status.steps else self.context.dry_run
         status = replace(status, observed_generation=obj.generation, fleet=self.context.fleet, dry_run=is_dry_run)

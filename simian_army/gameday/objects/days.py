@@ -39,7 +39,7 @@ from simian_army.gameday.steps import GameDayPlan, Step
 from simian_army.platforms.kubernetes.game_days import GameDayObject
 from simian_army.scheduler.monkeys import Monkeys
 
-HALTED = "Faults are halted in this namespace or fleet."
+HALTED = "Fault injection is halted in this namespace or fleet."
 ASK_THE_FLEET = "The agent could not start the game day. The fleet's administrators can find the reason in the ledger."
 
 

@@ -38,7 +38,7 @@ ABOUT_THE_TARGET = frozenset(
 
 DENIALS: Mapping[str, str] = {
     "blackout": "a blackout is active",
-    "halt": "faults are halted in this namespace or fleet",
+    "halt": "fault injection is halted in this namespace or fleet",
     "probes": "a probe configured for the fleet or the monkey is failing",
     "protected": "the namespace is protected",
     "recovery": "an earlier run on this workload failed, and an administrator must review it (`simian analyse`)",
@@ -51,7 +51,7 @@ DENIALS: Mapping[str, str] = {
 The guards whose reasons are safe to show to the namespace's users are listed in ``ABOUT_THE_TARGET``.
 """
 
-SEE_REPORT, SEE_WHO = "see the report for details", "the report shows who requested this"
+SEE_REPORT, SEE_WHO = "see the report for details", "see the report to find out who requested this"
 
 STATES: Mapping[str, str] = {
     "bad": "the workload did not recover in time",

@@ -55,7 +55,7 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     """A GameDay's status, which the agent derives from the ledger. Editing the status does not start a game day."""
 
     observed_generation: Annotated[int, Meta(description="The last generation observed by the agent.")] = -1
-    fleet: Annotated[str, Meta(description="The fleet that manages this object.")] = ""
+    fleet: Annotated[str, Meta(description="The Simian Army installation (fleet) that manages this object.")] = ""
     phase: Annotated[Phase | None, Meta(description="The current phase. `Waiting` requires user action.")] = None
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""
     dry_run: Annotated[bool, Meta(description="Whether this is a dry run, which changes nothing.")] = False

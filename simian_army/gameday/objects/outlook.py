@@ -83,7 +83,10 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
         is_over = past.result and "schedule" not in obj.spec
         return Outlook(past if is_over else Status(phase="Invalid", message=known.problem, result=NOT_TESTED))
     if is_held_back(obj):
-        how = f"The annotation simian-army/order=stop suspends this GameDay. Remove it with `{release_command(obj)}`."
+        how = (
+            "This GameDay is suspended by the annotation simian-army/order=stop. To remove the annotation, run "
+            f"`{release_command(obj)}`."
+        )
         return Outlook(replace(past, phase="Suspended", message=f"{past.message} {how}".strip()))
     order = StartOrder.after(obj, last.occasion if last else before.day)
     if first := order.first_step(obj, spec.first, len(spec.steps)):

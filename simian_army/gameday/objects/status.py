@@ -37,10 +37,10 @@ NOT_TESTED = "not tested"
 DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
     "the GameDay object was deleted",
     "the GameDay spec was changed",
-    "the `stop` command is set on the GameDay object",
+    "the GameDay object was annotated with the `stop` command",
     "the time limit (game_day_objects.longest) was exceeded",
     "the GameDay object cannot be read",
-    "another fleet has claimed the GameDay object",
+    "another Simian Army installation has claimed the GameDay object",
 )
 """The reasons for which the agent stops a game day on its own.
 
@@ -166,7 +166,10 @@ def _progress(day: GameDayProgress, steps: tuple[StepStatus, ...]) -> tuple[Phas
             f"To start step {coming}, send the `go-on` command (see `status.commands`) by {timestamp(wait.until)}.",
         )
     if wait:
-        return "Waiting", f"Faults are halted. When the halt ends, step {coming} will wait for the `go-on` command."
+        return (
+            "Waiting",
+            f"Fault injection is halted. When the halt ends, step {coming} will wait for the `go-on` command.",
+        )
     if day.current and day.step(day.current).is_running:
         return "Running", f"Step {day.current} is running. {steps[day.current - 1].message}"
     return "Running", f"Step {coming} is next." if coming else "The last step has finished."

@@ -135,7 +135,7 @@ def chain_to(release: str, history: History) -> Chain:
     names = [*(entry.old for entry in entries), release]
     if good := next((name for name in reversed(history.good) if name in names), None):
         return Chain(good, entries[names.index(good) :], is_good=True)
-    unknown = f"the history has no comparisons leading from that release to {names[0]}"
+    unknown = f"no recorded comparisons link that release to {names[0]}"
     if history.good:
         return Chain(names[0], entries, gap=f"{history.good[-1]} was marked as good, but {unknown}")
     if history.entries and history.entries[0].old not in names:

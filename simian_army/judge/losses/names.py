@@ -90,7 +90,7 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
         return Names(new, last.new, notes)
     rolled_back = (
         f"assuming that {last.new} was rolled back, because it did not pass; "
-        "if you did not roll it back, specify it with --previous"
+        "if it is still deployed, pass it with --previous"
     )
     return Names(new, last.old, (*notes, release_text(rolled_back)))
 
@@ -152,6 +152,6 @@ def _why_numbered(group: str, name: str, last: Entry | None, *, is_repeated: boo
         why = "used some of the same samples" if is_repeated else "did not pass"
         again = f", replacing the last comparison, which {why}"
     return (
-        f"the name {group} does not identify a specific release, so the new release is stored as {name}{again}; "
+        f"{group} is a generic name, so the new release is stored as {name}{again}; "
         "to name it yourself, use --release NAME"
     )

@@ -278,7 +278,11 @@ def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_To
     if BEST_FIRST.index(found.verdict) < BEST_FIRST.index(own.verdict):
         return replace(own, reason=f"{own.reason}; {added[0].name}: {added[0].reason}")
     is_named = any(result.reason in found.reason for result in added)
-    reason = found.reason if is_named else f"{found.reason}; {len(added)} of the metrics regressed across releases"
+    reason = (
+        found.reason
+        if is_named
+        else f"{found.reason}; {len(added)} of the metrics regressed cumulatively over several releases"
+    )
     return replace(own, verdict=found.verdict, reason=reason, score=min(own.score, found.score))
 
 

@@ -57,8 +57,8 @@ def refuse_counter(
         return
     if all(_rises(values) >= ENOUGH and _is_whole(values) for values in groups):
         fix = (
-            "compare its rate() instead. If it is actually a gauge, divide it by 1e6: fractional values are not "
-            "mistaken for counters"
+            "compare its rate() instead. If it is actually a gauge, divide it by 1e6 to bypass this check, which "
+            "applies only to whole numbers"
         )
         raise UsageError(f"{name} looks like a counter, so its value depends on uptime: {fix}")
     if counter := find_counter():

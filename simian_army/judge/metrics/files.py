@@ -70,7 +70,7 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     if is_request_log:
         notes.append(f"rows are unevenly spaced and under 1 s apart, so they are averaged over {length:g} s intervals")
     if with_units := [f"{name} in {unit.name}" for name, unit in units.items() if unit != PLAIN]:
-        notes.append(f"these units apply to the results and to --allow: {_listed(with_units)}")
+        notes.append(f"the results and --allow values use these units: {_listed(with_units)}")
     return FileSeries(new, old, Buckets(starts[0], length, count), [*notes, SHIFTED] if shifted else notes)
 
 

@@ -62,7 +62,7 @@ NEXT_STEPS = {
     Phase.CHANGED: "run `simian conform{config}` to list all findings and the commands to fix them.",
     Phase.HALTED: (
         "new faults are blocked, and active faults are being reverted (see `simian status{config}`). To lift the "
-        "halt, run `simian resume --reason TEXT{config}`. That command also lists halts that another team must lift."
+        "halt, run `simian resume --reason TEXT{config}`. If other halts remain, the command lists them."
     ),
     Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect; see `simian status{config}`.",
     Phase.COMPARED: "`simian audit --phase compared{config}` lists the earlier comparisons.",
@@ -147,7 +147,7 @@ def _finding_headline(event: AuditEvent, target: str) -> str:
 def _context_lines(event: AuditEvent, fleet: str) -> list[str]:
     modes = [
         *(["dry run: no target was changed"] if event.dry_run else []),
-        *(["embedded: the cluster is simulated"] if event.embedded else []),
+        *(["embedded mode: the cluster is simulated"] if event.embedded else []),
     ]
     time = f"{event.at:%Y-%m-%d %H:%M:%S} UTC"
     return [

@@ -186,7 +186,11 @@ def _check_changes(
         yield result
     untried = [action for action in actions if action not in tried]
     if untried:
-        why = "no instance to test with" if {*untried} & {*DRY, *NEED_INSTANCE} else "no dry run available"
+        why = (
+            "no instance is available to test the permission on"
+            if {*untried} & {*DRY, *NEED_INSTANCE}
+            else "the action does not support dry runs"
+        )
         yield Evidence(holds=True, detail=f"{region_client.scope}: not tested ({why}): {', '.join(untried)}")
 
 

@@ -144,7 +144,7 @@ def _credential_errors(b: Any) -> tuple[type[Exception], ...]:
 
 def _no_answer(call: Call, error: Exception) -> SimianError:
     if call.act:
-        return Unknown(f"{call}: sent, but no response was received ({_short(error)}); {_PERHAPS}")
+        return Unknown(f"{call}: the request was sent, but no response was received ({_short(error)}); {_PERHAPS}")
     return PlatformError(f"{call}: no response ({type(error).__name__}: {_short(error)})")
 
 

@@ -72,7 +72,7 @@ def evict_pods(
         return True
 
     answers = send_all(send, pods, may_send)
-    unsent = Refused("eviction skipped: time ran out, the leader lease is expiring, or a halt or blackout began")
+    unsent = Refused("eviction skipped: the deadline passed, the leader lease is expiring, or a halt or blackout began")
     return [unsent if answer is None else answer if isinstance(answer, SimianError) else None for answer in answers]
 
 

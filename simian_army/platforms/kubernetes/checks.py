@@ -41,7 +41,7 @@ _WITHOUT = {
     "events": "no Kubernetes Events are created for faults",
     "pods": "reports will not show the exit codes of evicted pods",
     "services": "workloads that call an affected Service are not monitored, and `traffic: true` has no effect",
-    "configmaps": "clients of an affected Service are not monitored if they read its address only from a ConfigMap",
+    "configmaps": "clients that get an affected Service's address only from a ConfigMap are not monitored",
     "get configmaps": "a rollback cannot check that the ConfigMaps required by the earlier revision still exist",
 }
 """The consequence of each missing optional permission. Keys are a resource, or a verb and a resource."""

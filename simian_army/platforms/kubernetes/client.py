@@ -211,5 +211,5 @@ class KubernetesClient:
             hint = "is the cluster up, and is this the right context?"
             return PlatformError(f"{self.host}: {call}: the API server cannot be reached ({error}); {hint}")
         if call.method == "GET":
-            return PlatformError(f"{self.host}: {call}: no response within {self.timeout:g} s ({error})")
+            return PlatformError(f"{self.host}: {call}: the request failed: {error} (timeout: {self.timeout:g} s)")
         return Unknown.after(f"{self.host}: {call}: the request was sent, but no response arrived ({error})")

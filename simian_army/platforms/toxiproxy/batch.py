@@ -84,8 +84,8 @@ class ToxicRemoval(Struct):
         if any(name in self._unsent for name in left):
             return Removal(
                 trouble=(
-                    f"{place}: the toxic will be removed later; removing other toxics has already taken more than "
-                    f"{SEND_FOR:g} s"
+                    f"{place}: removal of the toxic was postponed, because this batch exceeded its {SEND_FOR:g} s "
+                    "time limit"
                 ),
                 under_way=True,
             )

@@ -103,7 +103,7 @@ class ToxiproxyClient(Struct):
             self._exchange("GET", VERSION)
         except PlatformError:
             return error
-        reason = "a client has stopped reading data, so the proxy it uses is stuck and new connections hang too"
+        reason = "the proxy is blocked by a client that has stopped reading data, so new connections also hang"
         fix = "if this persists, restart toxiproxy and recreate its proxies"
         kind = Blocked if type(error) is PlatformError else type(error)
         return kind(f"{error}; {reason} (toxiproxy issue #558); {fix}")

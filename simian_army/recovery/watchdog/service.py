@@ -212,7 +212,8 @@ class WatchdogService:
             self.records.mark_reverted(name, proof.detail)
         except RecordsError:
             log.exception(
-                "reverted the fault, but could not record that; the watchdog will revert it again, which is harmless"
+                "reverted the fault, but could not record the result; the watchdog will revert it again, which is "
+                "harmless"
             )
             return False
         self._watched.pop(name, None)

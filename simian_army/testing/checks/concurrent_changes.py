@@ -78,9 +78,11 @@ def _expect_marks_kept(harness: FaultHarness) -> None:
         fault = replace(fault, undo=harness.kind().prepare(fault))
         harness.kind().inject(fault, harness.mark(fault, "others2345"))
     except SimianError:
-        expect_unchanged(before, harness.world.look(), "inject() rejected a target that had a fault mark, but still")
+        expect_unchanged(
+            before, harness.world.look(), "inject() rejected a target that was already marked with a fault, but still"
+        )
     kept = [mark for mark in harness.world.marks() if mark in marks]
-    expect(kept == marks, "inject() overwrote an existing fault mark")
+    expect(kept == marks, "inject() overwrote the annotation or tag of another fault")
 
 
 @dataclass(frozen=True, slots=True)

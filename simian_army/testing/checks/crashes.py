@@ -108,7 +108,7 @@ def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) ->
     when = f"while injecting, {_failed_call(watcher)}"
     if isinstance(result, NOTHING_CHANGED):
         changes = revert_errors(before, before, before, harness.world.look())
-        changes += ["the fault's mark was written"] if mark.run in harness.runs() else []
+        changes += ["the fault's annotation or tag was written"] if mark.run in harness.runs() else []
         refusal = f"{type(result).__name__} ({result})"
         expect(
             not changes,
@@ -142,9 +142,9 @@ def _result_or_error(method: Callable[[], object], doing: str, watcher: CallWatc
     except SimianError as error:
         return error
     except TooManyCalls:
-        raise Nonconformity(f"while {doing}, {_failed_call(watcher)}: the fault kind retries indefinitely") from None
+        raise Nonconformity(f"while {doing}, {_failed_call(watcher)}: the plug-in retries indefinitely") from None
     except Exception as error:  # a fault kind may raise anything
-        message = f"the fault kind raised {type(error).__name__} ({error}), which is not a SimianError"
+        message = f"the plug-in raised {type(error).__name__} ({error}), which is not a SimianError"
         raise Nonconformity(f"while {doing}, {_failed_call(watcher)}: {message}") from error
 
 

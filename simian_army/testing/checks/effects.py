@@ -31,7 +31,8 @@ def check_write_ahead(harness: FaultHarness) -> None:
         mark = harness.mark(fault)
         harness.kind().inject(fault, mark)
         expect(
-            mark.run in harness.runs(), "inject() did not mark the target, so the fault would stay active after a crash"
+            mark.run in harness.runs(),
+            "inject() did not mark the target with an annotation or tag, so the fault would stay active after a crash",
         )
         found = harness.world.found(FaultOptions.of(harness.kind()).marked_kinds)
         genuine = [target.id for target, found_mark in found if found_mark is not None and found_mark.run == mark.run]
@@ -133,7 +134,7 @@ def check_revert_many(harness: FaultHarness) -> None:
     expect(combined.holds, f"revert_all() failed: {combined.detail}")
     left = changed_paths(before, harness.world.look())
     expect(not left, f"revert_all() reported success, but did not restore {', '.join(map(path_text, left[:5]))}")
-    expect(not harness.world.marks(), "revert_all() reported success, but left a fault mark behind")
+    expect(not harness.world.marks(), "revert_all() reported success, but left a fault's annotation or tag behind")
 
 
 def _combine(results: Sequence[Evidence]) -> Evidence:

@@ -128,7 +128,7 @@ def test_engaged_lever_and_alarm_that_is_not_ok(ask: Questions, monkeypatch: pyt
     set_state(AlarmName=ALARM, StateValue=state, StateReason="errors")
     (answer,) = why(ask.app.engine.context, ask.app.entries, template)
     set_state(AlarmName=ALARM, StateValue="OK", StateReason="over")
-    assert "the FIS safety lever is engaged (set by a test)" in answer.verdicts[0].reason
+    assert "the FIS safety lever is engaged (state set by the test suite)" in answer.verdicts[0].reason
     assert f"shop-errors is in state {state}" in answer.verdicts[0].reason
 
 

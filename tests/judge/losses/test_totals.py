@@ -162,7 +162,7 @@ def test_a_broken_chain_says_so_and_counts_from_the_gap() -> None:
     pipeline.release(2, latency=1.05)
     last = pipeline.judge("v4", "v3", latency=1.05)
     assert (last.judgement.verdict, losses(last).baseline) == ("pass", "v3")
-    unknown = "the history has no comparisons leading from that release to v3"
+    unknown = "no recorded comparisons link that release to v3"
     assert losses(last).notes == (
         f"v0 is the oldest known release, but {unknown}, so regressions are measured from v3 instead",
     )
@@ -230,7 +230,7 @@ def test_a_reason_that_names_another_metric_says_that_losses_count_too() -> None
     pipeline.release(3, **fine, slowly=1.05, at_once=1)
     reason = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2).judgement.reason
     assert "but at_once regressed" in reason
-    assert reason.endswith("slowly also regressed; 1 of the metrics regressed across releases")
+    assert reason.endswith("slowly also regressed; 1 of the metrics regressed cumulatively over several releases")
 
 
 def test_an_unknown_release_cannot_be_named_good_and_nothing_is_kept() -> None:

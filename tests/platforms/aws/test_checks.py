@@ -27,8 +27,8 @@ def test_each_permission_is_tried_and_nothing_is_changed(world: World) -> None:
         f"account {HOME}: logged in as arn:aws:sts::{HOME}:",
         *(f"{HOME}/{region}: ec2:DescribeInstances" for region in (NORTH, SOUTH)),
         *(f"{HOME}/{NORTH}: ec2:{action} (dry run on {name})" for action in actions),
-        f"{HOME}/{NORTH}: not tested (no dry run available): autoscaling:",
-        f"{HOME}/{SOUTH}: not tested (no instance to test with): autoscaling:",
+        f"{HOME}/{NORTH}: not tested (the action does not support dry runs): autoscaling:",
+        f"{HOME}/{SOUTH}: not tested (no instance is available to test the permission on): autoscaling:",
         "scheduler:DeleteSchedule (tested on a nonexistent resource)",
         "iam:PassRole, kms:DescribeKey, scheduler:CreateSchedule",
     ):

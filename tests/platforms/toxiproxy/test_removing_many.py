@@ -123,7 +123,7 @@ def test_what_is_not_sent_in_time_follows_with_the_next_attempt(monkeypatch: pyt
         marked = add_toxics(toxiproxy, stub, server)
         first, second = toxiproxy.remove_all(marked), toxiproxy.remove_all(marked)
     assert [(removal.removed, removal.under_way) for removal in first] == [(True, False)] * 2 + [(False, True)] * 2
-    postponed = "p2: the toxic will be removed later; removing other toxics has already taken more than 10 s"
+    postponed = "p2: removal of the toxic was postponed, because this batch exceeded its 10 s time limit"
     assert postponed in first[2].trouble
     assert [removal.removed for removal in second] == [False, False, True, True]
 

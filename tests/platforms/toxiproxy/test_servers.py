@@ -128,7 +128,7 @@ def test_a_server_that_a_client_blocks_is_told_from_one_that_is_away() -> None:
     blocked = serving(lambda request: Reply(200, {"version": "2.12.0"}) if request.path == "/version" else hang)
     with blocked as stub, connected(stub.url, clock=FakeClock(), timeout=0.3) as toxiproxy:
         for ask in (toxiproxy.get, lambda target: toxiproxy.servers[0].delete_toxic(target.name, "a")):
-            with pytest.raises(PlatformError, match=r"client has stopped reading.*restart toxiproxy"):
+            with pytest.raises(PlatformError, match=r"client that has stopped reading.*restart toxiproxy"):
                 ask(at(stub.url, "p"))
     with serving(lambda _: hang) as stub, connected(stub.url, clock=FakeClock(), timeout=0.3) as toxiproxy:
         with pytest.raises(PlatformError, match=r"no response within 0.3 s \((?!.*hang)"):

@@ -1,4 +1,4 @@
-"""What a toxiproxy does when a toxic is removed while a client has stopped reading (its issues #558 and #412)."""
+"""What a toxiproxy does when a toxic is removed while a client that has stopped reading (its issues #558 and #412)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_only_the_proxy_of_that_client_keeps_its_toxic_until_it_reads_again(api:
         client.flood()
         blocked, removed = toxiproxy.remove_all(held)
         assert (removed.removed, removed.trouble) == (True, "")
-        assert "a client has stopped reading" in blocked.trouble
+        assert "a client that has stopped reading" in blocked.trouble
         while client.end(0.5)[0] == "data":
             pass
         assert [removal.trouble for removal in toxiproxy.remove_all(held)] == ["", ""]

@@ -40,7 +40,7 @@ class DbFailover(MomentaryFault):
     optional_target_kinds: ClassVar[tuple[str, ...]] = (CACHE,)
     own_opt_in: ClassVar[bool] = True
     target_replaces: ClassVar[bool] = True
-    without_agent: ClassVar[str] = "momentary: AWS completes the failover automatically"
+    without_agent: ClassVar[str] = "the fault is momentary, and AWS completes the failover automatically"
     afterwards: ClassVar[str] = "the new primary stays in place, because failing back would cause a second outage"
     params: ClassVar[Params] = {
         "to": Param(str, "the reader instance to promote; by default, AWS chooses one", example="orders-2"),
@@ -51,13 +51,13 @@ class DbFailover(MomentaryFault):
         ),
         "accept": Param(
             list[str],
-            "risks to accept; the failover is denied if it involves a risk that is not listed",
+            "risks that you accept; any other risk prevents the failover",
             default=[],
             choices=RISKS,
         ),
     }
     undo: ClassVar[Mapping[str, str]] = {
-        "writer": "the original writer's name (for a Multi-AZ instance, its zone); empty for a cache in cluster mode",
+        "writer": "the original writer's name, or its zone for a Multi-AZ instance; empty for caches in cluster mode",
         "shard": "the ID of the cache shard to fail over",
         "since": "the failover's start time, used to ignore earlier AWS events",
         "accepted": "descriptions of the failover risks that the user accepted",

@@ -103,7 +103,8 @@ class _RdsFailover(Failover):
             is_over, name = each.get("Status") == "SWITCHOVER_COMPLETED", each.get("BlueGreenDeploymentName")
             if is_over and self.target.id == each.get("Source"):
                 raise self.refusal(
-                    f"the blue/green deployment {name} replaced this database; fail over the new database instead"
+                    f"this database was replaced in the blue/green deployment {name}; fail over the new database "
+                    "instead"
                 )
             if not is_over and self.target.id in (each.get("Source"), each.get("Target")):
                 raise self.refusal(f"the database is in the blue/green deployment {name}; wait for the switchover")
@@ -184,7 +185,7 @@ class InstanceFailover(_RdsFailover):
         events = self._events("db-instance", now - _RECENT)
         if (earlier := last(events, "failover")) and now - earlier.at < REST:
             raise self.refusal(
-                f"it is too soon for AWS to complete another failover: the last one was less than {span(REST)} ago; "
+                f"the last failover was less than {span(REST)} ago, so AWS might not complete another one; "
                 f"wait until {earlier.at + REST:%H:%M} UTC"
             )
         self._expect_no_blue_green(obj)

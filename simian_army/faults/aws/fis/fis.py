@@ -49,7 +49,6 @@ class Fis(Value):
     """Run an AWS Fault Injection Service (FIS) experiment template. The revert stops the experiment.
 
     - Takes effect once FIS has selected its resources and started the experiment, within 75 s.
-    - The template, and everything that it could affect, must opt in.
     - The template needs a stop condition, and must not run longer than the fault's duration (`hold`).
     - Irreversible actions need `safety.allow_irreversible: [fis]`. See [FIS
       experiments](../guides/aws.md#fis-experiments).
@@ -69,7 +68,7 @@ class Fis(Value):
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
-        "checked": "a string of short hashes, one for each resource that FIS is allowed to select",
+        "checked": "concatenated short hashes of the resources that FIS is allowed to select",
         "databases": "the original primary of each database that FIS may select; omitted if there are no databases",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
@@ -155,10 +154,7 @@ class Fis(Value):
         yield from filter(None, [self.irreversible_because(fault)])
         yield from refusals.of_skipped_actions(template, fault.others)
         if any(other.kind == "network-interface" and other.facts.get(fis.IS_DATABASE) for other in fault.others):
-            yield (
-                "a target subnet contains a database or cache; "
-                "Simian Army will not check that it has a standby or that it recovers"
-            )
+            yield ("a target subnet contains a database or cache, whose standby and recovery will not be checked")
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
             yield "the injected API errors affect every workload that uses the IAM role, whether or not it opted in"

@@ -78,7 +78,7 @@ def of_length(template: Template, hold: timedelta) -> Iterator[str]:
     """
     if template.length > hold:
         lengths = f"the template's actions take {span(template.length)}, but `hold` is {span(hold)}"
-        yield f"{lengths}: make `hold` one minute longer than the actions take, or shorten the actions"
+        yield f"{lengths}: set `hold` to the actions' duration plus one minute, or shorten the actions"
 
 
 def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:

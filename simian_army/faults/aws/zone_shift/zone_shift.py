@@ -47,9 +47,7 @@ class ZoneShift(Value):
     """Shift a load balancer, Auto Scaling group or EKS cluster away from one zone.
 
     - Takes effect once Application Recovery Controller (ARC) has applied the shift. `hold` must be at least a minute.
-    - Denied, or ended early, if anyone else shifts a resource in the same account and region.
-    - Zonal shift must be enabled, the resource must have capacity in other zones, and all its instances or targets must
-      be healthy. The health of EKS nodes is not checked.
+    - Zonal shift must be enabled on the target. See the [other requirements](../guides/aws.md#zonal-shifts).
     - On an EKS cluster, the pods do not have to opt in. See [who must opt in](../guides/aws.md#eks-clusters).
     """
 
@@ -69,14 +67,14 @@ class ZoneShift(Value):
     params: ClassVar[Params] = {
         "zone": Param(
             str,
-            "zone name or ID. If omitted, the fault uses the same zone as any active `zone-shift`, or else rotates "
-            "through the zones",
+            "zone name or ID; defaults to the zone of another active `zone-shift` fault, if there is one, and "
+            "otherwise to each zone in turn",
             example="eu-west-1a",
         ),
         "max_percent": Param(
             int,
-            "shift traffic away from a zone only if it has at most this share of the instances, the nodes, or each "
-            "target group's healthy targets",
+            "maximum share of capacity (instances, nodes, or healthy targets per target group) that the shifted zone "
+            "may contain",
             default=50,
             least=1,
             most=100,
@@ -131,7 +129,7 @@ class ZoneShift(Value):
             raise Refused(f"{target}: zonal shift is not enabled; enable it with `{_enabling(target)}`")
         zones = read_zones(region, managed.get("appliedWeights") or ())
         if not zones:
-            raise Refused(f"{target}: AWS lists no zones to shift traffic away from; try again later")
+            raise Refused(f"{target}: AWS reports no zones for this resource; try again later")
         shifts = active_shifts(region)
         choice = ZoneChoice(target, zones, read_members(region, target, obj), params["max_percent"])
         wanted = params["zone"] or next((shift.zone for shift in shifts if shift.mark), "")

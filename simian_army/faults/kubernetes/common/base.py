@@ -69,7 +69,7 @@ class MomentaryFault(KubernetesFault):
     """Base class of one-time faults, such as deleting a pod. They leave no mark and need no revert."""
 
     reversible = False
-    without_agent = "momentary: nothing to revert"
+    without_agent = "nothing to revert for a momentary fault"
     afterwards: ClassVar[str]
     """The reason that the fault needs no revert."""
 

@@ -56,9 +56,9 @@ class FieldChange(Value):
         if merged == value:
             return UndoPatch([], f"{self} was changed by another user or controller, so it was left as is")
         if merged is None:
-            problem = f"{self} was edited during the fault, and the fault's change cannot be separated from that edit"
+            problem = f"{self} was edited during the fault, so it cannot be reverted without losing that edit"
             return UndoPatch([], f"{problem}: restore the original lines manually", names_us(value), blocked=True)
-        summary = f"{self} restored, keeping the edits that others made during the fault"
+        summary = f"{self} restored, keeping other edits made during the fault"
         return UndoPatch(set_value(obj, self.path, merged), summary, names_us(self.after))
 
     def without_our_part(self, value: Any) -> Any:

@@ -16,8 +16,8 @@ TRIES = 5
 """The maximum number of attempts to revert an object that other writers keep changing."""
 
 NOT_MARKED = (
-    "nothing to undo: the target has no fault annotation from this run "
-    "(already reverted, never injected, or overwritten by another user or controller)"
+    "nothing to undo: this run's annotation is not on the target (the fault was already reverted or never injected, "
+    "or the annotation was overwritten)"
 )
 """The message of a revert that finds nothing to do, such as a retry after an interrupted revert."""
 
@@ -119,7 +119,7 @@ def altered_error(fault: Fault, field: str, reverted: Evidence) -> SimianError:
     immediately and passes the result as ``reverted``.
     """
     problem = (
-        f"{fault.target}: the API server changed the value that was sent for {field} "
-        "(possibly because of an admission webhook)"
+        f"{fault.target}: the API server stored a different value for {field} than requested, possibly because of an "
+        "admission webhook"
     )
     return Refused(f"{problem}; reverted") if reverted.holds else Unknown(f"{problem}: {reverted.detail}")

@@ -51,12 +51,12 @@ class ProxyFault(KubernetesFault):
     unavailable = NOBODY
     degrades = True
     revert_takes = REVERT_SECONDS
-    without_agent = "the delay stops within a minute, but traffic is still proxied until the fault is reverted"
+    without_agent = "the added latency ends within a minute, but traffic is still proxied until the fault is reverted"
     undo = {
         "proxies": "the label selector for the proxy pods",
         "owners": OWNERS,
-        "struck": "the target's identity, used to verify the signature in the fault's annotation",
-        "bearers": "the helper Service that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
+        "struck": "the target's identifier, used to verify the signature of the fault's annotation",
+        "bearers": "the helper Service created by the fault, as `KIND/NAMESPACE/NAME`",
     }
     permissions = tuple(dict.fromkeys((*allow("get,list,create,patch,delete", "services"), *PERMISSIONS)))
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)

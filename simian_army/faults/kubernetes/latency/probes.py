@@ -60,7 +60,7 @@ that share its address.
 PROBE = Param(
     str,
     "protocol of the first port, used to measure the delay. Set this if the port number is non-standard. Use "
-    "`greeting` for any protocol in which the server sends data first",
+    "`greeting` if the server sends data first",
     choices=tuple(_PROTOCOLS),
 )
 

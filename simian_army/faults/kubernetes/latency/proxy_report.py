@@ -42,7 +42,9 @@ def describe_effect(reports: Reports, now: datetime) -> Evidence:
     ended = [status.why for status in reports.statuses if status.state not in ("starting", "slow")]
     if ended:
         is_due = reports.spec is not None and now >= reports.spec.until - _SAME_TIME
-        return Evidence(holds=False, detail=f"the proxy pods have ended the fault: {ended[0]}", under_way=is_due)
+        return Evidence(
+            holds=False, detail=f"the proxy pods have stopped applying the fault: {ended[0]}", under_way=is_due
+        )
     evidence = _describe_measured(reports)
     if reports.spec and reports.spec.outside and reports.statuses and not _total(reports):
         return Evidence(holds=False, detail=f"{evidence.detail}; {NO_CLIENT}", under_way=True)
@@ -143,7 +145,7 @@ def _connections(reports: Reports) -> str:
         answered = sum(measurement.requests - measurement.failed for measurement in during)
         proxied = sum(measurement.proxied or 0 for measurement in during)
         connections = f"{connections} (including {proxied} of {answered} probe requests)"
-    return f"{connections} went through the proxy pods; connections opened before the fault bypassed them"
+    return f"{connections} went through the proxy pods; connections opened before the fault were not affected"
 
 
 def _total(reports: Reports) -> int:
@@ -163,10 +165,10 @@ _MAY_FAIL = ("timeout", "reset_peer", "limit_data", "bandwidth")
 """The types of toxics that can make requests fail."""
 
 _HIDDEN: Mapping[str, str] = {
-    "bandwidth": "the probe transfers too little data to show the effect",
-    "slicer": "the probe transfers too little data to show the effect",
+    "bandwidth": "the probe transfers too little data to measure the fault's effect",
+    "slicer": "the probe transfers too little data to measure the fault's effect",
     "slow_close": "the probe does not wait for the connection to close",
-    "limit_data": "the probe transfers too little data to show the effect",
+    "limit_data": "the probe transfers too little data to measure the fault's effect",
 }
 """Maps each toxic type whose effect the probe may miss to a message that explains why."""
 

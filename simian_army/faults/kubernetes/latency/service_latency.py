@@ -37,7 +37,6 @@ class ServiceLatency(ProxyFault):
     - Routes the Service's traffic through two unprivileged [proxy pods](../guides/latency.md#how-it-works), which are
       deleted afterwards.
     - Affects only new connections, and not the TCP handshake.
-    - Measures response times by sending the same request as the pods' readiness probe.
     """
 
     name = "service-latency"

@@ -49,11 +49,17 @@ _ROLLOUT = f"Argo Rollouts manages this Service's selector; {OTHER} that is not 
 UNFIT_SPEC: Mapping[str, tuple[object, str]] = {
     "type": ("ExternalName", "the Service routes to an external host; use the dependency-latency fault"),
     "clusterIP": ("None", f"the Service is headless, so clients connect to its pods directly; {OTHER}"),
-    "sessionAffinity": ("ClientIP", "proxy pods would break affinity by hiding client IPs; set this field to None"),
+    "sessionAffinity": (
+        "ClientIP",
+        "proxy pods hide client IPs, which would break session affinity; set this field to None",
+    ),
     "externalTrafficPolicy": ("Local", _LOCAL),
     "internalTrafficPolicy": ("Local", _LOCAL),
     "trafficDistribution": (..., _ZONES),
-    "publishNotReadyAddresses": (True, "unready proxy pods would receive traffic; set this field to false"),
+    "publishNotReadyAddresses": (
+        True,
+        "proxy pods would receive traffic before they are ready; set this field to false",
+    ),
 }
 """Service settings that are incompatible with proxy pods, as ``field: (value, reason)``. ``...`` matches any value."""
 

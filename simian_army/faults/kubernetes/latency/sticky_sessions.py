@@ -136,8 +136,8 @@ def default_cookies(routes: Sequence[Route]) -> Iterator[str]:
     for route in routes:
         if route.kind == "Route" and route.annotations.get(_NO_COOKIES) != "true":
             yield (
-                f"{route} uses OpenShift's default session affinity, which will not work during the fault, so users "
-                f"may lose their sessions; if the pods are stateless, annotate the Route with {_NO_COOKIES}: true"
+                f"{route} uses session affinity (the OpenShift default), so users may lose their sessions during the "
+                f"fault; if the pods are stateless, annotate the Route with {_NO_COOKIES}: true"
             )
 
 

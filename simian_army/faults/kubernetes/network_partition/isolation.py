@@ -152,7 +152,9 @@ def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
             detail = f"NetworkPolicies are probably enforced, because {daemon_set} is ready on {ready} of {nodes} nodes"
             return Evidence(holds=True, detail=detail)
     if not rollouts:
-        detail = "found no network plugin known to enforce NetworkPolicies; set `enforcer` to your plugin's DaemonSet"
+        detail = (
+            "could not detect a network plugin that enforces NetworkPolicies; set `enforcer` to your plugin's DaemonSet"
+        )
         return Evidence(holds=False, detail=detail)
     states = ", ".join(f"{daemon_set} is ready on {ready} of {nodes} nodes" for daemon_set, ready, nodes in rollouts)
     return Evidence(

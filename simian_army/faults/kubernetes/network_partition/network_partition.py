@@ -45,13 +45,13 @@ class NetworkPartition(KubernetesFault):
     target_kind = "pod"
     other_marked_kinds = (POLICY,)
     restores = ("metadata.labels",)
-    without_agent = "the fault remains until you revert it, a new agent reverts it, or the pod is replaced"
+    without_agent = "the fault stays active until you revert it, restart the agent or replace the pod"
     params = {
         "direction": Param(str, "the direction of the traffic to block", default="both", choices=tuple(DIRECTIONS)),
         "peers": Param(
             dict[str, str],
-            "cut the target off from pods with these labels, in any namespace; "
-            "this also blocks every address that does not belong to a pod",
+            "block traffic between the target and pods with these labels, in any namespace; all non-pod addresses "
+            "are blocked too",
             example={"app": "cart"},
         ),
         "cidrs": Param(
@@ -65,8 +65,8 @@ class NetworkPartition(KubernetesFault):
     }
     undo = {
         "label": f"the value that the fault sets for the pod's {LABEL} label",
-        "struck": "the target's identity, used to verify the signature in the fault's annotation",
-        "bearers": "the NetworkPolicy that the fault creates and annotates, as `KIND/NAMESPACE/NAME`",
+        "struck": "the target's identifier, used to verify the signature of the fault's annotation",
+        "bearers": "the NetworkPolicy created by the fault, as `KIND/NAMESPACE/NAME`",
     }
     permissions = (
         *allow("get,patch", "pods"),
@@ -139,9 +139,9 @@ class NetworkPartition(KubernetesFault):
         taken = {direction for shared in policies.values() for direction in shared}
         free = [direction.lower() for direction in isolation.directions if direction not in taken]
         effect = (
-            "allow traffic that the existing one blocks"
+            "allow traffic that the existing policy blocks"
             if isolation.is_partial
-            else "fail to block traffic that the existing one allows"
+            else "fail to block traffic that the existing policy allows"
         )
         problem = (
             f"NetworkPolicy {name} already selects the pod for {' and '.join(directions).lower()}, "

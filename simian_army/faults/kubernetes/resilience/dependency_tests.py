@@ -89,7 +89,7 @@ def refuse(pod: RunningPod, dependency: Dependency, endpoint: Endpoint) -> Stage
                 f"({failed} of {len(requests)} {endpoint.noun} failed)"
             )
             if window > quiet:
-                evidence += f", but the test was too short ({quiet:g} s) to trigger a liveness probe failure"
+                evidence += f", but the test was too short ({quiet:g} s) for the liveness probe to fail"
                 return Stage(evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY,), is_complete=False)
             return Stage(
                 evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY, WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY)

@@ -79,7 +79,7 @@ class ResilienceTests(KubernetesFault):
     optional_target_kinds = ("rollout",)
     other_marked_kinds = ("pod",)
     unavailable = NOBODY
-    without_agent = "Kubernetes stops the extra pod at its deadline; the stopped pod remains until you revert the fault"
+    without_agent = "Kubernetes stops the test pod at its deadline; the stopped pod remains until you revert the fault"
     params = {
         "only": Param(list[str], "tests to run; defaults to all tests", choices=(STARTUP, SHUTDOWN, DEPENDENCY)),
         "request": Param(
@@ -90,9 +90,9 @@ class ResilienceTests(KubernetesFault):
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "attended": Param(
             bool,
-            "whether a person is watching the run; `simian test` sets this. If true, Services named in the pod "
-            "template or its ConfigMaps are also tested as dependencies, and the test runs even if its errors "
-            "could appear in the workload's metrics",
+            "whether the test was started manually; set by `simian test`. A manual test also treats Services "
+            "referenced in the pod template or its ConfigMaps as dependencies, and runs even if it could add errors "
+            "to the workload's metrics",
         ),
     }
     undo = {marks.SIGNED_FOR: "the workload", marks.MARKED_OBJECTS: "the test pod"}

@@ -36,7 +36,7 @@ NO_PATH = (
 )
 _CLIENT_ERRORS = frozenset({"HTTP 400", "HTTP 401", "HTTP 403", "HTTP 404", "HTTP 405"})
 _KILLED = 137
-_SAME_AS_REAL = "check that a new pod of this workload can start"
+_SAME_AS_REAL = "check that the workload can start new pods"
 
 ADVICE = {
     WeaknessId.DROPS_REQUESTS: "Keep serving for a few seconds after the pod is deleted, until kube-proxy and load "

@@ -148,7 +148,7 @@ class Session(Struct):
         self.progress.update(self.report, f"trying {change.summary}")
         retest = check_startup(self._start(change.apply(self.template)), endpoint)
         self.template = change.apply(self.template)
-        note = f"The pod started only after it was given {change.summary}, so the other tests also used that probe."
+        note = f"The pod could not start without {change.summary}, so that probe was added for the other tests too."
         self.report = replace(self.report, notes=(*self.report.notes, note))
         found = weakness(WeaknessId.KILLED_WHILE_STARTING, evidence)
         if not retest.weaknesses and (retest.is_complete or endpoint.lacks_path):

@@ -37,7 +37,7 @@ class RouteFault(KubernetesFault):
     - Adds the fault to every HTTP or gRPC route of the target, except a VirtualService's redirects and direct
       responses. Needs no proxy pods.
     - Takes effect once the target is updated and its status shows no error. This is not verified with real traffic.
-    - The pods behind the routes must have opted in. Callers cannot be detected, so their opt-in is not checked.
+    - Callers cannot be detected, so their opt-in is not checked.
     - See [side effects and restrictions](../guides/latency.md#requests-in-a-mesh-or-gateway).
     """
 
@@ -60,7 +60,7 @@ class RouteFault(KubernetesFault):
         "grpc_status": Param(str, "gRPC status to return", choices=GRPC_CODES[1:]),
         "percent": Param(
             float,
-            "percentage of requests to affect. Requests are chosen separately for delays and for errors",
+            "percentage of requests to affect; delays and errors are sampled independently",
             default=100,
             above=0,
             most=100,
@@ -147,7 +147,7 @@ class RouteFault(KubernetesFault):
         routes, wanted = ROUTES[fault.target.kind](obj), (fault.undo or {}).get("fault")
         faults = [field.value for field in routes.fault_fields()]
         count = sum(value == wanted for value in faults)
-        in_place = f"the fault is present in {count} of {len(faults)} fault injection fields"
+        in_place = f"the fault is configured in {count} of {len(faults)} expected places"
         if not count or not marks.is_marked(obj):
             return marks.marked_evidence(in_place, is_changed=bool(count), is_marked=marks.is_marked(obj))
         conditions = routes.conditions()
