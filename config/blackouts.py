@@ -52,14 +52,15 @@ class HolidaysSection(Section):
     """The public holidays of a country, or of one of its states or provinces."""
 
     country: str = Field(
-        description="Two-letter country code. As a shorthand, write `holidays: DE`, or `holidays: DE-BY` for a state."
+        description="Two-letter country code. You can also use the shorthand `holidays: DE`, or `holidays: DE-BY` "
+        "to include a state's holidays."
     )
     subdivision: str = Field(
         default="",
         description="State or province code, or `none` for nationwide holidays only.",
     )
     categories: Names = Field(
-        default=PUBLIC, description="Holiday categories, as named by the Python library `holidays`."
+        default=PUBLIC, description="Holiday categories, as defined in the Python `holidays` library."
     )
 
     @model_validator(mode="before")
@@ -93,7 +94,7 @@ class BlackoutSection(Section):
     ``ical`` is treated as a secret, because a calendar's URL may contain an access token.
     """
 
-    weekdays: Days = Field(default=frozenset(), description="Days of the week.")
+    weekdays: Days = Field(default=frozenset(), description="Days of the week on which the blackout applies.")
     daily: Windows | None = Field(
         default=None,
         description="Daily time ranges. End times are exclusive. An overnight range belongs to the day it starts on.",
@@ -105,7 +106,9 @@ class BlackoutSection(Section):
     days: Annotated[YearlyDays, BeforeValidator(_parse_days)] | None = Field(
         default=None, description="Dates that recur every year: `12-24`, `Dec 24`, `12-20..01-06`, or a list of these."
     )
-    holidays: HolidaysSection | None = Field(default=None, description="Public holidays of a country.")
+    holidays: HolidaysSection | None = Field(
+        default=None, description="Country whose public holidays are blackout days."
+    )
     ical: SecretStr | None = Field(
         default=None,
         shown=lambda ical: shown(ical.get_secret_value()),
@@ -139,7 +142,7 @@ class BlackoutSection(Section):
     @model_validator(mode="after")
     def _check_keys(self) -> BlackoutSection:
         if not any(getattr(self, word) for word in WORDS):
-            raise ValueError(f"the blackout is empty: set {', '.join(WORDS[:-1])} or {WORDS[-1]}")
+            raise ValueError(f"the blackout has no conditions: set {', '.join(WORDS[:-1])} or {WORDS[-1]}")
         unused = [word for word in ("refresh", "stale") if getattr(self, word) is not None and self.ical is None]
         if unused:
             raise LocatedError([(unused[0], f"`{unused[0]}` requires `ical`", "add `ical`, or remove this key")])

@@ -57,7 +57,7 @@ def _pause(value: object) -> timedelta | str:
             f"or `{ASK}` to wait until a user resumes the game day"
         ) from error
     if pause > LONGEST_HOLD:
-        raise ValueError(f"{value} is too long: use at most {span(LONGEST_HOLD)}, or `{ASK}` to resume manually")
+        raise ValueError(f"{value} is too long: the maximum is {span(LONGEST_HOLD)}. To resume manually, use `{ASK}`")
     return pause
 
 

@@ -71,8 +71,8 @@ class GameDayObjects(Section):
         for where, probe in self.keyed_probes().items():
             queries = [*filter(None, [probe.query]), *probe.matchers]
             if probe.node_pressure or any(query.names - {"namespace"} for query in queries):
-                why = "this probe requires a target, but game day probes do not have one"
-                yield where, why, "use only the placeholder $namespace, and do not use `node_pressure`"
+                why = "this probe requires a target, but game days run probes without a target"
+                yield where, why, "remove `node_pressure` and any placeholders other than $namespace"
 
 
 def _leaves_namespace(monkey: Any) -> str:

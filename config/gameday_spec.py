@@ -164,7 +164,7 @@ def _check_step(where: str, step: ObjectStep, namespace: str, settings: Settings
         yield (
             f"{where}.hold",
             f"must not exceed {span(monkey.hold)}, the fault duration (`hold`) of monkey {monkey.name}",
-            "reduce the step's `hold`, or remove it",
+            "reduce or remove the step's `hold`",
         )
     elif step.hold:
         for key, text, hint in hold_mistakes(fault_names(monkey), step.hold):

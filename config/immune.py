@@ -102,15 +102,16 @@ class Immune(Section):
     rollback: bool = Field(
         default=False,
         description=(
-            "Roll back a rollout that violates the steady state, if its workload has the label "
+            "If a rollout violates the steady state, roll it back. Applies only to workloads with the label "
             "`simian-army/rollback: enabled`."
         ),
     )
     hook: HookSection | None = Field(
         default=None,
         description=(
-            "Webhook to call when a rollout fails and the workload has the label `simian-army/rollback: enabled`. "
-            "If `rollback` is set, the webhook is called only for workloads deployed by a GitOps tool."
+            "Webhook to call when a rollout fails and the workload has the label `simian-army/rollback: enabled`. If "
+            "the `immune.rollback` option is also set, the webhook is called only for workloads deployed by a GitOps "
+            "tool."
         ),
     )
     commit_annotations: Names = Field(

@@ -71,9 +71,9 @@ class JudgeMetric(Section):
         default=FATAL,
         examples=["5x"],
         description=(
-            "Regression factor at which this metric alone fails the comparison. With `5x`, the comparison fails if "
-            "the metric is significantly more than five times worse than in the control group. Ignored for `info` "
-            "metrics."
+            "Threshold at which this metric alone fails the comparison. With `5x`, the comparison fails if the "
+            "metric is more than five times worse than in the control group and the result is statistically "
+            "significant. Ignored for `info` metrics."
         ),
     )
     limit: float | None = Field(
@@ -132,7 +132,7 @@ class JudgeMetric(Section):
         elif not any(MEMBERS in value for value in self.dimensions.values()):
             yield (
                 "dimensions",
-                "one dimension must have the value $members, so that each group can be queried separately",
+                "one dimension's value must contain $members, so that each group can be queried separately",
                 "use a setting such as {InstanceId: $members}",
             )
 
@@ -191,7 +191,7 @@ class JudgeSection(ProbeSection):
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
         if not self.metrics:
-            yield "", "at least one metric is required", "use a setting such as metrics: [{name: latency, query: ...}]"
+            yield "", "at least one metric is required", "add one, for example `metrics: [{name: latency, query: ...}]`"
         names = [metric.name for metric in self.metrics]
         for number, metric in enumerate(self.metrics):
             if metric.name in names[:number]:

@@ -34,7 +34,7 @@ def _dates(value: object) -> object:
 
 def _days(value: object) -> object:
     if not isinstance(value, str | list):
-        raise ValueError("must be a list of weekdays, for example [sat, sun]")
+        raise ValueError("must be a list of days of the week, for example [sat, sun]")
     return frozenset(day for part in _parts(value) for day in parse_weekdays(str(part)))
 
 

@@ -80,7 +80,7 @@ class EachGroup(Section):
     """How often each workload or other group is targeted. ``mean`` and ``min`` must use the same unit."""
 
     mean: Annotated[WholeDays, BeforeValidator(_parse_days)] = Field(
-        description="Mean time between faults for each workload or other group, in days or working days."
+        description="Mean time between faults for each group (such as a workload), in days or working days."
     )
     min: Annotated[WholeDays, BeforeValidator(_parse_days)] | None = Field(
         default=None,

@@ -56,8 +56,8 @@ class Listener(Section):
         token = info.data.get("token")
         if token is not None and not ip_address(host).is_loopback and not token.get_secret_value():
             raise ValueError(
-                f"{value!r} is reachable from other machines: also set `{cls.NAME}.token` (for example, to "
-                f"${{file:simian.token}}), or listen on 127.0.0.1"
+                f"{value!r} is reachable from other machines, so a token is required: set `{cls.NAME}.token` (for "
+                f"example, to ${{file:simian.token}}), or listen on 127.0.0.1"
             )
         return value
 

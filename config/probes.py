@@ -183,8 +183,8 @@ class ProbeSection(Section):
         default="",
         pattern=r"^([a-z]{2,}(-[a-z0-9]+)+)?$",
         description=(
-            "To query Amazon Managed Service for Prometheus, set this to its AWS region. Requests are then signed "
-            "with SigV4, using credentials from `platforms.aws.profile` or the environment."
+            "AWS region of your Amazon Managed Service for Prometheus workspace. If set, requests are signed with "
+            "SigV4, using credentials from `platforms.aws.profile` or the environment."
         ),
     )
     ca: str = Field(

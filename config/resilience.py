@@ -35,7 +35,7 @@ class ResilienceSection(Section):
         default=_DEFAULT.drain,
         ge=_SECOND,
         le=timedelta(seconds=50),
-        description="How long a pod must keep serving requests after deletion to pass the shutdown test.",
+        description="To pass the shutdown test, a pod must keep serving requests for this long after it is deleted.",
     )
     hang: Duration = Field(
         default=_DEFAULT.hang,

@@ -105,7 +105,7 @@ class ForeignLabel(Section):
         wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
         if tool and wider:
             message, hint = (
-                f"{self.key} cannot enable this fault: it belongs to {tool}, so it allows only faults that kill pods",
+                f"{self.key} is a {tool} key, so it can only opt workloads in to faults that kill pods",
                 f"use only {', '.join(POD_KILLS)}",
             )
             raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
@@ -211,7 +211,10 @@ def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
     """Explain why the rule ``name`` is not allowed in ``safety.conformity``, as (message, suggestion)."""
     if name in known:
         return (
-            f"rule {name} cannot be required before a fault, because it checks the results of earlier faults",
+            (
+                f"rule {name} cannot be a precondition for injecting faults, because it checks the results of earlier "
+                "faults"
+            ),
             "remove it",
         )
     return f"unknown conformity rule {name}", suggest_or_list(name, known)
@@ -264,7 +267,7 @@ class Safety(Section):
     policies: Annotated[Names, AfterValidator(_check_policies)] = Field(
         default=(),
         examples=['[require-probes, "kyverno/*"]'],
-        description="Deny faults on workloads that fail any of these policies, according to their policy reports.",
+        description="Deny faults on any workload whose policy reports show a violation of one of these policies.",
     )
     policy_warnings: bool = Field(
         default=False, description="When checking `policies`, treat a `warn` result in a policy report as a failure."

@@ -94,7 +94,9 @@ class Schedule(Section):
     between: Window | None = Field(
         default=None, description="Daily time window in which runs may start, such as `09:00-16:00`."
     )
-    jitter: Duration = Field(default=timedelta(0), description="Delay each run by a random time, up to this limit.")
+    jitter: Duration = Field(
+        default=timedelta(0), description="Delay each run by a random amount of time, up to this limit."
+    )
 
     @model_validator(mode="before")
     @classmethod
@@ -118,14 +120,15 @@ class Schedule(Section):
         if self.every is not None and self.every < timedelta(seconds=1):
             raise ValueError("`every` must be at least 1s")
         if self.every is not None and self.every > timedelta(days=1) and self.every % timedelta(days=1):
-            raise ValueError("`every` must be a whole number of days if it is longer than a day")
+            raise ValueError("an `every` interval longer than a day must be a whole number of days")
         if self.mtbf is not None and self.mtbf < timedelta(days=1):
             raise ValueError("`mtbf` must be at least 1d; to run more often, use `every`")
         if self.mtbf is not None and (self.between is None or self.between.over_midnight):
             raise ValueError('`mtbf` requires a window that does not cross midnight, such as `between: "09:00-16:00"`')
         if self.mtbf is None and not self._ever_runs():
             why = (
-                "no run falls within the `between` window (`every` intervals are counted from midnight)"
+                "no scheduled run falls within the `between` window (the interval set by `every` is counted from "
+                "midnight)"
                 if self.every
                 else "the `cron` expression specifies a nonexistent date, or a time outside the `between` window"
             )
@@ -165,7 +168,7 @@ class MonkeyEntry(Section):
         description="Kind of monkey: `chaos`, `latency`, `resilience`, `conformity`, or a kind added by a plug-in.",
     )
     on: Literal["kubernetes", "aws", "toxiproxy"] = Field(
-        examples=["kubernetes"], description="Platform of the monkey's targets."
+        examples=["kubernetes"], description="The platform that the monkey's targets run on."
     )
     select: Select = optional_section("Targets that the monkey chooses from. Defaults to all targets on the platform.")
     schedule: Schedule = Field(examples=["{every: 2h}"], description="When the monkey runs.")
@@ -206,16 +209,16 @@ class MonkeyEntry(Section):
     traffic: bool = Field(
         default=False,
         description=(
-            "If true, send test traffic to each affected workload's Service. Repeated errors fail the run. Sends "
-            "HTTP requests if the workload's `simian-army/request` annotation specifies a path; otherwise, only "
-            "opens TCP connections. Kubernetes only."
+            "If true, send test traffic to each affected workload's Service, and fail the run on repeated errors. "
+            "The test sends HTTP requests if the workload's `simian-army/request` annotation specifies a path; "
+            "otherwise, it only opens TCP connections. Kubernetes only."
         ),
     )
     judge: JudgeSection | None = Field(
         default=None,
         description=(
-            "Compare the metrics of affected pods or instances with those of their unaffected peers, and end the fault "
-            "if the affected ones perform worse."
+            "Compare metrics between affected and unaffected pods or instances, and end the fault if the affected "
+            "ones perform worse."
         ),
     )
     with_: Mapping[str, Any] = Field(
@@ -258,7 +261,7 @@ class MonkeyEntry(Section):
             wrong.append(
                 (
                     "schedule.after",
-                    f"rollouts are supported only on Kubernetes, not {self.on}",
+                    f"running after a rollout is supported only on Kubernetes, not on {self.on}",
                     "use `every`, `cron` or `mtbf`",
                 )
             )
@@ -359,7 +362,9 @@ class Settings(Section):
     monkeys: tuple[MonkeyEntry, ...] = Field(
         default=(), description="Monkeys to run, each with its faults, targets and schedule."
     )
-    game_day_objects: GameDayObjects = optional_section("Monkeys and probes available to GameDay objects.")
+    game_day_objects: GameDayObjects = optional_section(
+        "The monkeys and probes that GameDay objects are allowed to use."
+    )
     immune: Immune = optional_section("Watch the steady state after faults and rollouts, and respond to violations.")
     resilience: ResilienceSection = optional_section("Settings for `simian test` and the `resilience` monkey.")
     console: ConsoleSection = optional_section("The web console.")
@@ -453,7 +458,13 @@ class Settings(Section):
             raise LocatedError([("immune.after_fault", why, hint)])
         if self.immune.after_rollout and not self.platforms.kubernetes:
             raise LocatedError(
-                [("immune.after_rollout", "rollouts are supported only on Kubernetes", "add `platforms.kubernetes`")]
+                [
+                    (
+                        "immune.after_rollout",
+                        "watching rollouts is supported only on Kubernetes",
+                        "add `platforms.kubernetes`",
+                    )
+                ]
             )
         return self
 

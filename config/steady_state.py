@@ -53,7 +53,9 @@ class SteadyStateSection(ProbeSection):
             "and `max`."
         ),
     )
-    dimensions: Mapping[str, str] = Field(default={}, description="All dimensions of the CloudWatch metric.")
+    dimensions: Mapping[str, str] = Field(
+        default={}, description="The CloudWatch metric's dimensions. You must specify all of them."
+    )
     statistic: str = Field(
         default="Average", pattern=r"^\S.*$", description="Per-minute statistic to use, such as `Sum` or `p99`."
     )
@@ -75,8 +77,8 @@ class SteadyStateSection(ProbeSection):
         ge=0,
         le=100,
         description=(
-            "For `http`, the number of requests per second (2 to 100) to send for 30 s after a fault is injected or "
-            "reverted. Set to 0 to send just one request every 2 s."
+            "For `http`, the request rate (2 to 100 per second) during the first 30 s after a fault is injected or "
+            "reverted. Set to 0 to disable this burst and send one request every 2 s."
         ),
     )
     recovers_within: Duration | None = Field(
@@ -122,5 +124,5 @@ class SteadyStateSection(ProbeSection):
             yield (
                 "rate",
                 "1 request per second is not enough: it takes 3 failed requests within 2 s to detect an outage",
-                "use at least 2, or 0 to disable high-rate probing",
+                "set `rate` to 2 or more, or to 0 to disable high-rate probing",
             )

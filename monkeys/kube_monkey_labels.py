@@ -131,10 +131,16 @@ def _parse_kill_mode(mode: LabelValue | None, value: LabelValue | None) -> tuple
     if mode.value == KILL_ALL:
         return KILL_ALL, 0
     if mode.value not in HIGHEST_VALUE:
-        return f"{MODE}={mode.value} on {mode.place} is not one of {', '.join((*HIGHEST_VALUE, KILL_ALL))}"
+        return (
+            f"{MODE}={mode.value} on {mode.place} is invalid: the value must be one of "
+            f"{', '.join((*HIGHEST_VALUE, KILL_ALL))}"
+        )
     highest = HIGHEST_VALUE[mode.value]
     if value is None:
         return f"{MODE}={mode.value} requires the label {VALUE}; set it to an integer from 1 to {highest}"
     if not _NUMBER.fullmatch(value.value) or int(value.value) > highest:
-        return f"{VALUE}={value.value} on {value.place} is not an integer from 1 to {highest} (mode {mode.value})"
+        return (
+            f"{VALUE}={value.value} on {value.place} is invalid: mode {mode.value} requires an integer from 1 to "
+            f"{highest}"
+        )
     return mode.value, int(value.value)

@@ -28,7 +28,7 @@ class LatencyMonkey:
 
     def __init__(self, *, mode: Mode = DEFAULT_MODE, fault: str = "proxy-latency", **params: Any) -> None:
         if not isinstance(fault, str) or not fault:
-            raise ValueError(f"fault: {fault!r} is not the name of a fault kind; use a name such as proxy-latency")
+            raise ValueError(f"fault: {fault!r} is not a valid fault name; use a name such as proxy-latency")
         self._fault = fault
         self._params: Json = {name: value for name, value in params.items() if value is not None}
         if fault not in self.default_faults.values():

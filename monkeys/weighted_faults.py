@@ -43,7 +43,7 @@ def parse_fault_name(key: str, value: object) -> str:
         ValueError: the value is empty or is not a string.
     """
     if not isinstance(value, str) or not value:
-        raise ValueError(f"{key}: {value!r} is not the name of a fault kind; use a name such as pod-evict")
+        raise ValueError(f"{key}: {value!r} is not a valid fault name; use a name such as pod-evict")
     return value
 
 
@@ -75,7 +75,7 @@ def propose_fault(faults: Sequence[WeightedFault], target: Target, seed: float) 
 
 def _parse_item(key: str, value: object) -> WeightedFault:
     if not isinstance(value, Mapping):
-        raise ValueError(f"{key}: {value!r} is not a mapping of the form {_ITEM}")
+        raise ValueError(f"{key}: expected a mapping of the form {_ITEM}, got {value!r}")
     unknown = next((word for word in value if word not in _KEYS), None)
     if unknown is not None:
         close = get_close_matches(str(unknown), _KEYS, n=1)

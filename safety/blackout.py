@@ -78,8 +78,8 @@ class BlackoutGuard(Value):
                 f"[{window.describe(now, self.zone)}]{_chosen_by(window, chosen)}" for window in blackouts
             )
             end, until = self._end(now, windows)
-            reason = f"{local} is in the blackout {listed}, so faults are denied until {until}"
-            text = f"wait until {until}" if end else "the blackout has no foreseeable end: shorten or remove it"
+            reason = f"{local} falls within the blackout {listed}, so faults are denied until {until}"
+            text = f"wait until {until}" if end else "the blackout has no known end date: shorten or remove it"
             fix = Fix("wait", text, "safety.blackouts", until=end)
             keys = (f"calendars.{w.name}" if isinstance(w, NamedCalendar) else "safety.blackouts" for w in blackouts)
             key = ", ".join(dict.fromkeys(keys))

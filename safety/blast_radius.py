@@ -62,7 +62,9 @@ class BlastRadiusGuard(Value):
             return Verdict(self.name, allowed=True, reason=f"all other affected targets ({len(harmed)}) have opted in")
         refusals.sort(key=lambda refusal: refusal[1].guard != "protected")  # protected first: no label can fix that
         (first, verdict), rest = refusals[0], [other for other, _ in refusals[1:]]
-        count = f"the fault also affects {counted(len(harmed), 'other target')}, and {len(refusals)} did not opt in"
+        count = (
+            f"the fault also affects {counted(len(harmed), 'other target')}, {len(refusals)} of which did not opt in"
+        )
         reason = f"{count}, namely {first}: {verdict.reason}{f'; and {_summary(rest)}' if rest else ''}"
         fix = CHOOSE_ANOTHER if verdict.guard == "protected" else _fix_for(scene.fault.target, refusals)
         return Verdict(self.name, allowed=False, reason=reason, fix=fix)

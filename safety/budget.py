@@ -316,7 +316,7 @@ class BudgetCounter(Value):
         affected = health.wanted if scene.most_unavailable is None else scene.most_unavailable
         others, most = {attempt.target for attempt in faults} - {target.id}, health.wanted * percent // 100
         members = self._members(health.wanted, where)
-        text = f"at most {most} of {members} may be stopped at a time ({percent}%); this fault stops {affected}"
+        text = f"at most {most} of {members} may be stopped at a time ({percent}%); this fault would stop {affected}"
         count = self._result(name, f"{text}, and {_others(len(others))} active", room=len(others) + affected <= most)
         fewer = Fix("other", f"configure the fault to stop at most {self._members(most, where)} at a time")
         fix = fewer if most else self._share_fix(name, percent, health.wanted)
@@ -356,7 +356,7 @@ class BudgetCounter(Value):
             return
         refusals = [refusal for group in sorted(groups) for refusal in self._refuse(group, groups[group], percent)]
         reasons = [refusal.reason for refusal in refusals]
-        text = join_first(reasons, LISTED, "; ") or f"each affected group stays within the limit of {percent}%"
+        text = join_first(reasons, LISTED, "; ") or f"each affected group stays within the {percent}% limit"
         count = self._result("max_percent", text, room=not refusals)
         yield count._replace(fix=join_fixes([refusal.fix for refusal in refusals]))
 
@@ -378,15 +378,17 @@ class BudgetCounter(Value):
         noun = plural(next(iter(members.values())).kind)
         spread = f"spread the {noun} of {group} over more nodes or zones: only {most} may be stopped at a time"
         if scene.fault.target.platform == "aws":
-            spread = (
-                f"configure the fault to stop fewer {noun} at a time: max_percent sets a limit of {most} for {group}"
-            )
+            spread = f"configure the fault to stop fewer {noun} at a time: max_percent allows at most {most} in {group}"
         fix = Fix("other", spread) if stopped > most else OTHERS_OPEN
         if size is None:
-            yield Refusal(f"this fault stops {stopped} {noun} in {group}, but the group's size is unknown", fix)
+            yield Refusal(
+                f"this fault would stop {stopped} {noun} in {group}, but the budget cannot be checked because the "
+                "group's size is unknown",
+                fix,
+            )
         else:
             open_faults = f" while {_others(others)} active there" if others else ""
-            stops = f"this fault stops {stopped} of {size} {noun} in {group}"
+            stops = f"this fault would stop {stopped} of {size} {noun} in {group}"
             yield Refusal(f"{stops}{open_faults}, but the {percent}% limit allows only {most}", fix)
 
     def _count_namespace_share(self, percent: int) -> Count:
@@ -416,7 +418,7 @@ class BudgetCounter(Value):
         return self._result("cooldown", f"{text}, {until}", room=False)._replace(fix=fix)
 
     def _unknown_size(self, name: str, where: Place) -> Count:
-        fix = f"grant the agent permission to list {plural(self._kind)}, or remove {name}"
+        fix = f"grant the agent permission to list {plural(self._kind)}, or remove the {name} limit"
         return self._result(name, f"the number of {plural(self._kind)} {where} is unknown", room=False, fix=fix)
 
     def _not_applicable(self, name: str, kind: str) -> Count:

@@ -54,7 +54,9 @@ class IdentityGuard(Value):
         """
         identity, platform = scene.identity, scene.fault.target.platform
         if identity is None:
-            return self._denied(f"cannot identify the connected {platform} {PLACES.get(platform, 'server')}")
+            return self._denied(
+                f"cannot determine which {platform} {PLACES.get(platform, 'server')} Simian Army is connected to"
+            )
         if identity.platform != platform:
             return self._denied(f"connected to {identity.platform}, but the target is on {platform}")
         if identity.embedded:

@@ -65,5 +65,5 @@ def _unknown_age(kind: str, minimum: timedelta) -> Verdict:
 
 @lru_cache(maxsize=1024)
 def _verdict(allowed: bool, old: str, minimum: timedelta) -> Verdict:  # noqa: FBT001 - positional, as a cache key
-    reason = f"the target is {old} old, and safety.min_age is {span(minimum)}"
+    reason = f"the target is {old} old; the minimum age (safety.min_age) is {span(minimum)}"
     return Verdict("min-age", allowed, reason, fix=None if allowed else FIX)

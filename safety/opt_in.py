@@ -219,7 +219,7 @@ def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, F
         return LevelConsent(exact == "enabled", keys.fault, exact, _explain_value(exact), keys.fault)
     for label in labels:
         if label.startswith(keys.any_fault):
-            why = f" limits the opt-in to specific faults, and {keys.fault} is not set"
+            why = f" opts in to specific faults only, and the label for this fault ({keys.fault}) is not set"
             return LevelConsent(False, maybe_quoted(label), labels[label], why, keys.fault)  # noqa: FBT003
     if value is not None:
         return LevelConsent(True, keys.use, value, "")  # noqa: FBT003
@@ -386,7 +386,7 @@ def _consent_by_name(platform: str, name: str, patterns: tuple[str, ...], *, own
         return Verdict(GUARD, allowed=False, reason=f"{name} is excluded by the pattern {excluding} in {key}", fix=fix)
     matching = next((pattern for pattern in patterns if pattern[:1] != "!" and fnmatchcase(name, pattern)), "")
     if matching and own and name not in patterns:
-        reason = f"{name} matches {matching}, but this fault requires its exact name to be listed in {key}"
+        reason = f"{name} matches the pattern {matching}, but this fault requires the target's exact name in {key}"
         return Verdict(GUARD, allowed=False, reason=reason, fix=fix)
     if matching:
         return Verdict(GUARD, allowed=True, reason=f"{name} matches {matching} in {key}")

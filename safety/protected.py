@@ -49,4 +49,6 @@ def protection(patterns: tuple[str, ...], namespace: str) -> Verdict:
         )
         return Verdict("protected", allowed=False, reason=reason, fix=fix)
     listed = ", ".join(patterns) or "empty"
-    return Verdict("protected", allowed=True, reason=f"namespace {namespace} is not in safety.protected ({listed})")
+    return Verdict(
+        "protected", allowed=True, reason=f"namespace {namespace} is not protected (safety.protected: {listed})"
+    )

@@ -119,7 +119,9 @@ class _Group(Value):
         if self.is_target or self.noun != "pods":
             return Fix("other", f"configure the fault to stop fewer than {count} {self.noun} at a time in {self.name}")
         return Fix(
-            "other", f"spread the {self.noun} of {self.name} over more nodes: this fault stops {count} at the same time"
+            "other",
+            f"spread the {self.noun} in {self.name} across more nodes: this fault would stop {count} of them at "
+            "the same time",
         )
 
 
@@ -340,7 +342,7 @@ def _lack_of_room(floor: Floor, count: MemberCount) -> str:
     if floor.room is None:
         return floor.detail
     still_ready, going = len(count.still_ready - count.going), len(count.going)
-    stops = f"; this fault stops {going} at the same time" if going > 1 else ""
+    stops = f"; this fault would stop {going} replicas at the same time" if going > 1 else ""
     return f"{floor.detail}{stops}{f'; earlier faults are about to stop {still_ready}' if still_ready else ''}"
 
 

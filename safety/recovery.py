@@ -45,7 +45,7 @@ class RecoveryGuard(Value):
         stopping = [(run, stopped) for run, stopped in bad_runs if groups & {run.group or run.target, *stopped.groups}]
         if not stopping:
             reason = (
-                f"not applicable: all failed runs awaiting analysis ({len(bad_runs)} in total) are on other workloads"
+                f"not applicable: the failed runs awaiting analysis ({len(bad_runs)} in total) targeted other workloads"
             )
             return Verdict(self.name, allowed=True, reason=reason)
         fix = Fix("command", value=simian("analyse {}", stopping[0][0].run))

@@ -40,7 +40,7 @@ class SkewGuard(Value):
             return self._denied(platform, f"{reason}; the limit is {_seconds(LONGEST_AGE)}", ANSWER)
         if reading.doubt > self.limit:  # ``doubt`` is half the round-trip time
             took = f"{identity.endpoint} took {_seconds(2 * reading.doubt)} to respond"
-            reason = f"{took}, so the clock skew cannot be confirmed to be within {_seconds(self.limit)}"
+            reason = f"{took}, so the clock skew could not be measured to within {_seconds(self.limit)}"
             return self._denied(platform, reason, ANSWER)
         difference = reading.ours - reading.theirs
         reason = f"{_describe(reading, identity.endpoint)}; the limit is {_seconds(self.limit)}"

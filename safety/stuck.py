@@ -50,7 +50,7 @@ class StuckGuard(Value):
         related = [*same_kind, *same_group]
         if not related:
             reason = (
-                "not applicable: the faults that could not be reverted are of other kinds and on other workloads; "
+                "not applicable: no stuck faults involve this workload or this fault kind; unrelated stuck faults: "
                 f"{_describe(stuck)}"
             )
             return Verdict(self.name, allowed=True, reason=reason)

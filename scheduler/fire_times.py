@@ -73,7 +73,7 @@ class IntervalSchedule(Value):
         if self.period < timedelta(seconds=1):
             raise ValueError("`every` must be at least 1s")
         if self.period > DAY and self.period % DAY:
-            raise ValueError("`every` must be a whole number of days if it is longer than a day")
+            raise ValueError("an `every` interval longer than a day must be a whole number of days")
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         if (day - FIRST_DAY) % max(self.period, DAY):

@@ -38,8 +38,8 @@ def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) 
     generation = deployment["metadata"].get("generation")
     if isinstance(generation, int) and (not isinstance(observed, int) or observed < generation):
         detail = (
-            "waiting for the Deployment controller to observe that the fault's annotation was removed; until then, "
-            "the controller may copy the annotation to a ReplicaSet"
+            "waiting for the Deployment controller to see that the fault annotation was removed, so that the "
+            "annotation is not copied to a ReplicaSet"
         )
         return Evidence(holds=False, detail=detail, under_way=True)
     selector = selector_to_query(deployment["spec"].get("selector"))

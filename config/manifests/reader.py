@@ -146,7 +146,7 @@ def _check_size(file: str, node: yaml.Node, content: Any) -> None:
         value = left.pop()
         count += 1
         if count > MOST_VALUES:
-            problem = f"the document is too large for a manifest: it expands to more than {MOST_VALUES} values"
+            problem = f"the document is too large to be a manifest: it expands to more than {MOST_VALUES} values"
             raise _mistake(file, node.start_mark.line + 1, problem)
         if isinstance(value, dict):
             left += value.values()

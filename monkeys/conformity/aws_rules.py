@@ -218,7 +218,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         instance(
             "instance-age",
             "info",
-            "The instance has not been replaced for a long time, so replacing it may no longer work.",
+            "The instance has been running for a long time, so launching a replacement may no longer work.",
             expected.check_age,
             facts=("ageDays",),
         ),
@@ -286,8 +286,9 @@ def check_template_targets(target: Target) -> Problem | None:
     if not names or "enabled" not in (target.labels.get(OPT_IN), target.labels.get(f"{OPT_IN}.fis")):
         return None
     return Problem(
-        f"the template could select resources that did not opt in (targets: {', '.join(map(maybe_quoted, names))}); "
-        f"add {OPT_IN}=enabled to each target's resourceTags, or use resourceArns"
+        "the template could select resources that have not opted in (targets: "
+        f"{', '.join(map(maybe_quoted, names))}); add {OPT_IN}=enabled to each target's resourceTags, or use "
+        "resourceArns"
     )
 
 

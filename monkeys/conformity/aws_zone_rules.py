@@ -57,7 +57,7 @@ RULES = (
     Rule(
         "asg-zone-spread",
         "warning",
-        "Losing one zone takes down more than half of the group's instances.",
+        "Losing one zone would take down more than half of the group's instances.",
         check_spread,
         facts=("AvailabilityZones", "Instances", "suspended"),
         kinds=("asg",),
@@ -66,7 +66,7 @@ RULES = (
     Rule(
         "asg-zonal-shift",
         "info",
-        "The group has opted in to faults, but zonal shift is not enabled.",
+        "The Auto Scaling group has opted in to fault injection, but zonal shift is not enabled.",
         check_zonal_shift,
         facts=("AvailabilityZones", _ENABLED),
         kinds=("asg",),

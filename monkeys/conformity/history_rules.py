@@ -102,7 +102,7 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         rule(
             "last-fault",
             "error",
-            "The workload failed a fault test and has not passed a later test of the same kind.",
+            "The workload failed a fault test and has not passed a test of the same kind since.",
             check_last_fault,
         ),
         rule(

@@ -31,9 +31,9 @@ def check_replicas(target: Target) -> Problem | None:
             advice.remedy,
         )
     return Problem(
-        f"the workload has one pod, so any fault causes an outage; {advice.detail} or more if it supports multiple "
-        "replicas. If it does not (a database, for example), exempt it from this rule with the annotation "
-        f"{PREFIX}replicas: 'REASON, until YYYY-MM-DD'",
+        f"the workload has one pod, so any fault causes an outage; {advice.detail} or more. If the workload cannot "
+        f"run multiple replicas, exempt it from this rule with the annotation {PREFIX}replicas: 'REASON, until "
+        "YYYY-MM-DD'",
         advice.remedy,
         ("spec.replicas",),
     )

@@ -44,7 +44,7 @@ def report_proof(rule: Rule, target: Target) -> Finding | None:
     if proof := next((each for each in passed if each.requests), None):
         where = f" from probe{'s' * (len(proof.probes) > 1)} {', '.join(proof.probes)}" if proof.probes else ""
         detail = (
-            f"the workload survived {loss} ({describe_fault(proof)}), verified with {proof.requests} requests{where}"
+            f"the workload survived {loss} ({describe_fault(proof)}), as confirmed by {proof.requests} requests{where}"
         )
         return Finding(MONKEY, target, rule.name, "info", detail, "proved", proof=proof.run)
     if passed:

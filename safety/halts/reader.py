@@ -134,7 +134,9 @@ class HaltReader(Struct):
             hangs = state.under_way is not None and bool(state.trouble(reading.begun)[0])
             if self._closed or hangs:  # do not pile up threads on a hung source
                 reading.error = (
-                    "cannot check for a halt during shutdown" if self._closed else state.trouble(reading.begun)[0]
+                    "cannot check the halt status while shutting down"
+                    if self._closed
+                    else state.trouble(reading.begun)[0]
                 )
                 reading.done.set()
                 return reading

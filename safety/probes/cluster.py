@@ -56,7 +56,7 @@ class NodeProbe(Value):
         ]
         if problems:
             return ProbeResult(fine=False, words=f"node {node}: {', '.join(problems)}")
-        return ProbeResult(fine=True, words=f"node {node}: Ready, no pressure")
+        return ProbeResult(fine=True, words=f"node {node}: Ready, with no resource pressure")
 
 
 class WorkloadProbe(Value):

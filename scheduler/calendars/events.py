@@ -71,7 +71,7 @@ class CalendarEvents(Value):
         except UnicodeDecodeError as error:
             raise ValueError("the calendar is not UTF-8 text") from error
         except Exception as error:  # the libraries raise many exception types for an invalid file
-            raise ValueError(f"the calendar is not a readable iCalendar file: {_describe(error)}") from error
+            raise ValueError(f"the calendar cannot be parsed as an iCalendar file: {_describe(error)}") from error
         return events
 
     def at(self, moment: datetime, zone: ZoneInfo) -> list[Event]:

@@ -94,7 +94,8 @@ def _parse_month_and_day(text: str, whole_text: str) -> tuple[int, int]:
     except ValueError:
         hint = "; a date with a year belongs in `dates`" if re.match(r"\d{4}-", text) else ""
         raise ValueError(
-            f"{quoted(whole_text)} is not a valid day of the year: use MM-DD, such as 12-24 or 12-20..01-06{hint}"
+            f"{quoted(whole_text)} is not a valid day of the year: use MM-DD, such as 12-24, or a range, such as "
+            f"12-20..01-06{hint}"
         ) from None
     return month, day
 

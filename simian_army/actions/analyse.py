@@ -54,5 +54,5 @@ def _notifying(context: Context, note: Callable[[str], None]) -> AbstractContext
     try:
         return nullcontext() if context.lease.is_held() else sending_notices(context)
     except SimianError as error:
-        note(f"no notification was sent, because the check for a running agent failed: {error}")
+        note(f"no notification was sent, because Simian Army could not check whether an agent is running: {error}")
         return nullcontext()

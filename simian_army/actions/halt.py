@@ -66,12 +66,12 @@ def _doubt(context: Context) -> str:
     try:
         leader = find_leader(context.fleet_access)
     except SimianError as error:
-        return f"cannot determine whether an agent uses this ledger: {error}"
+        return f"cannot determine whether an agent is using this ledger: {error}"
     if leader is None and (namespace := context.loaded.settings.halt.namespace):
-        return f"no agent uses this ledger, and no agent was found in namespace {namespace}."
+        return f"no agent is using this ledger, and none was found in namespace {namespace}."
     if leader is None:
         return (
-            "no agent uses this ledger. If your agent runs in a cluster, set `halt.namespace` to its namespace "
+            "no agent is using this ledger. If your agent runs in a cluster, set `halt.namespace` to its namespace "
             "and retry."
         )
     if leader.config is None:

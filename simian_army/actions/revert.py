@@ -109,8 +109,8 @@ def _revert_here(context: Context, run: str, why: str) -> Reverted:
 def also_reverted(event: AuditEvent) -> str:
     """Return a message saying that a fault from another run was reverted too, because no process was managing it."""
     return (
-        f"also reverted: {target_name(event)} (run {event.run}), because the process that injected it is no longer "
-        "managing it"
+        f"also reverted: {target_name(event)} (run {event.run}), because the process that injected the fault is no "
+        "longer managing it"
     )
 
 

@@ -307,7 +307,7 @@ class Agent(Struct):
             return self.entry_for_step(data.step or {})
         if request.entry not in self.entries:
             hint = suggest(request.entry, self.entries) or f"available monkeys: {', '.join(self.entries)}"
-            raise UsageError(f"the agent's configuration has no monkey {request.entry!r}; {hint}")
+            raise UsageError(f"the agent's configuration has no monkey named {request.entry!r}; {hint}")
         return for_one_fault(self.entries[request.entry], data.fault, self.context.kinds)
 
     def _run_once(self, entry: ConfiguredMonkey, request: AuditEvent) -> None:

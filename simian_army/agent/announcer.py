@@ -222,7 +222,7 @@ class AudienceGuard(Value):
             if not self.audience.hears(Phase.ANNOUNCED, owners):
                 whose = f"the owner {', '.join(owners)}" if owners else "targets without an owner"
                 fix = Fix("setting", f"add an entry to `notices` for {whose}", "notices")
-                reason = f"no one would be notified: `notices` has no entry that sends `announced` events for {whose}"
+                reason = f"no one would be notified: no entry in `notices` sends `announced` events for {whose}"
                 return Verdict(self.name, allowed=False, reason=reason, fix=fix)
         return Verdict(self.name, allowed=True, reason="the target's owners would be notified")
 

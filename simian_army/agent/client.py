@@ -104,7 +104,7 @@ class AgentClient(Value):
 def no_answer(seconds: float) -> UsageError:
     """Return the error for an agent that does not respond."""
     return UsageError(
-        f"the agent did not respond within {seconds:.0f} s. `{simian('status')}` shows whether it is running. "
-        "If it is, the agent and this command probably use different ledgers: "
-        f"see {manual_page('guides/cluster.md#leader')}"
+        f"the agent did not respond within {seconds:.0f} s. Run `{simian('status')}` to check that it is running. If "
+        "it is, this command is probably using a different ledger from the agent: see "
+        f"{manual_page('guides/cluster.md#leader')}"
     )

@@ -59,5 +59,5 @@ def other_settings(
 
     ``agent`` is the first sentence of the message, such as "the agent NAME is using FILE".
     """
-    why = f"Your file has different settings for {join_first(different, 4)}, so nothing was started"
+    why = f"Your configuration file has different settings for {join_first(different, 4)}, so nothing was started"
     return UsageError(f"{agent}. {why}: {advice}, or add --dry-run to preview the run with your file")

@@ -73,8 +73,8 @@ class ForceClose(Value):
         platform = self.platforms.get(fault.target.platform)
         if kind is None or platform is None:
             yield (
-                f"either the {fault.kind} fault or the {fault.target.platform} platform is unavailable: "
-                "check the target manually"
+                f"either the {fault.kind} fault type or the {fault.target.platform} platform is not loaded: check the "
+                "target manually"
             )
             return
         yield from leftovers(kind, platform, fault, event.run)
@@ -130,16 +130,16 @@ def _describe_mark(platform: Platform, fault: Fault, run: str) -> str:
     try:
         marks = [mark for target, mark in platform.marked() if target.id == fault.target.id]
     except SimianError as error:
-        return f"cannot read the annotation or tag that records the fault on the target: {error}"
+        return f"cannot read the target's fault annotation or tag: {error}"
     if not marks:
-        return "the target is not annotated or tagged with a fault from this fleet"
+        return "the target has no fault annotation or tag from this fleet"
     mark = marks[0]
     if mark is None:
         return "the target's fault annotation or tag is malformed or is not signed with the configured key"
     return (
-        "the target is still annotated or tagged with this run's fault"
+        "the target still has the fault annotation or tag from this run"
         if mark.run == run
-        else f"the target is annotated or tagged with a fault from another run ({mark.run})"
+        else f"the target has a fault annotation or tag from another run ({mark.run})"
     )
 
 

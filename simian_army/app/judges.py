@@ -80,7 +80,10 @@ def with_judges(guard: ProbesGuard, comparisons: Mapping[str, ComparisonSettings
 
     def check(comparison: ComparisonSettings, fault: Fault, group: Sequence[Target]) -> str:
         if not kinds[fault.kind].reversible:
-            return f"{JUDGE}: {fault.kind} has no duration, so there is no time to compare metrics; remove `judge`"
+            return (
+                f"{JUDGE}: {fault.kind} is a one-time action, so there is no period in which to compare metrics; "
+                "remove `judge`"
+            )
         return comparison.check(fault, group)
 
     return replace(guard, judges={name: partial(check, comparison) for name, comparison in comparisons.items()})

@@ -41,7 +41,7 @@ def analyse(
     done: Annotated[
         list[int] | None,
         typer.Option(
-            "--done", metavar="NUMBER", help="Number of the remedy (action item) to mark as done. Repeatable."
+            "--done", metavar="NUMBER", help="Mark the remedy (action item) with this number as done. Repeatable."
         ),
     ] = None,
     reason: Reason = "",
@@ -121,7 +121,9 @@ def _find_run(context: Context, run: str, stopped: Sequence[Attempt]) -> Run:
     if not run:
         listed = " or ".join(f"`{simian('analyse {}', each)}`" for each in waiting)
         raise UsageError(
-            f"specify the failed run: {listed}" if waiting else "there are no failed runs awaiting analysis"
+            f"specify which failed run to analyse: {listed}"
+            if waiting
+            else "there are no failed runs awaiting analysis"
         )
     event = next(iter(context.ledger.query(run=run)), None)
     if event:
@@ -178,5 +180,5 @@ def _save(run: str, causes: Sequence[Sequence[str]]) -> None:
     names = (Path(f"analysis-{run}{end}.yaml") for end in ("", *(f"-{number}" for number in range(2, 100))))
     file = next(name for name in names if not name.exists())
     file.write_text(written(run, rows), encoding="utf-8")
-    output.note(f"\nnothing was recorded; your answers are in {file}. To record them:")
+    output.note(f"\nnothing was recorded in the ledger, but your answers were saved to {file}. To record them:")
     output.note(f"  {simian('analyse {} --file {}', run, str(file))}")

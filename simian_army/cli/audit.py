@@ -64,7 +64,7 @@ def audit(
     context: typer.Context,
     *,
     config: ConfigFile = DEFAULT_CONFIG,
-    run: Annotated[str, typer.Option("--run", metavar="ID", help="Show only the events of this run.")] = "",
+    run: Annotated[str, typer.Option("--run", metavar="ID", help="Show only events from the specified run.")] = "",
     monkey: Annotated[
         str,
         typer.Option("--monkey", metavar="NAME", help="Show only this monkey's events.", autocompletion=monkey_names),
@@ -87,7 +87,9 @@ def audit(
     since: Annotated[
         str,
         typer.Option(
-            "--since", metavar="TIME", help="Show only events newer than a duration (2h, 1d) or an ISO 8601 timestamp."
+            "--since",
+            metavar="TIME",
+            help="Show only events since this time: a relative duration (2h, 1d) or an ISO 8601 timestamp.",
         ),
     ] = "",
     last: Annotated[
@@ -119,7 +121,7 @@ def verify(
         typer.Option(
             "--hash",
             metavar="HASH",
-            help="Verify that the ledger contains this hash, as shown in an earlier log or report.",
+            help="Verify that the ledger contains this hash. Use a hash from an earlier log or report.",
         ),
     ] = None,
     config: ConfigFile = DEFAULT_CONFIG,
@@ -306,7 +308,7 @@ def _request_text(event: AuditEvent) -> str:
         "test": f"test {only}",
         "once": f"run once on {only}" if only else "run once",
         "revert": f"revert {which}",
-        "force": f"close {which} without reverting it",
+        "force": f"mark {which} as ended without reverting it",
     }
     reason = f": {data.reason}" if data.reason else ""
     requester = "the game day" if data.by_game_day else event.actor
@@ -343,7 +345,7 @@ def _answer_text(event: AuditEvent) -> str:
 
 def _measured_text(event: AuditEvent) -> str:
     if why := SteadyStateData.of(event).unmeasured:
-        return f"the impact on clients is not measured: {why}"
+        return f"the impact on clients was not measured: {why}"
     found, subject = measurement_of(event.data), SteadyStateData.of(event).subject or "fault"
     return f"{found.probe}: {values_in([found], found.stage)} {found.stage} the {subject}"
 
@@ -396,7 +398,7 @@ def _run_text(event: AuditEvent) -> str:
         count = counts.pop(verdict.guard, 0)
         if count:
             change = target.change_for(verdict.guard)
-            example = f"{count} denied by {verdict.guard}, for example {target.name}: {verdict.reason}"
+            example = f"{count} denied by the {verdict.guard} guard (for example, {target.name}: {verdict.reason})"
             parts.append(f"{example}. To allow it: {change}" if change else example)
     excluded = Counter[str]()
     for row in data.not_eligible:

@@ -69,12 +69,12 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         output.say(line, "red")
     if problems:
         found = output.count(len(problems), "problem")
-        output.say(f"{events} copied unchanged; the copy inherits {found} from the old ledger", "bold")
+        output.say(f"{events} copied unchanged; the copy has {found} carried over from the old ledger", "bold")
         return
     output.say(f"{events} copied and verified", "bold")
     output.say(
-        "Every event in the new ledger has its original hash, and the hash chain is intact. Both ledgers end "
-        f"with event {head.seq}, hash {head.hash}."
+        "The hash chain is intact, and every copied event's hash matches the original. Both ledgers end with event "
+        f"{head.seq} (hash {head.hash})."
     )
     faults, groups = output.count(open_faults, "active fault"), output.count(stopped, "blocked group")
     output.say(f"The new ledger has {faults} and {groups}. The old ledger is unchanged.")

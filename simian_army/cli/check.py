@@ -67,9 +67,7 @@ def _checks(config: Path, *, notify: bool) -> Iterator[Evidence]:
     loaded = read_config(config)
     monkeys = output.count(len(loaded.settings.monkeys), "monkey")
     yield Evidence(holds=True, detail=f"configuration: {config} is valid ({monkeys})")
-    live = (
-        "live mode (faults will be injected)" if loaded.settings.monkeys else "live mode, but no monkeys are configured"
-    )
+    live = "live (faults will be injected)" if loaded.settings.monkeys else "live, but no monkeys are configured"
     yield Evidence(holds=True, detail=f"mode: {'dry run, nothing is changed' if loaded.settings.dry_run else live}")
     for file in loaded.secrets:
         if file.exists() and file.stat().st_mode & 0o077:

@@ -28,7 +28,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "plan": "Show upcoming runs and the faults that each would inject.",
         "why": "Explain why faults are allowed or denied on a target.",
         "status": "Show the agent's status, active faults and any halts.",
-        "ready": "Check whether a workload can be released now.",
+        "ready": "Check whether a workload is ready for a new release.",
         "audit": "Show the events in the ledger (the audit log).",
         "coverage": "Show which workloads have been tested and which have not.",
         "report": "Report the results of a run, a game day or a time period.",
@@ -38,7 +38,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "serve": "Serve canary verdicts over HTTP, for Argo Rollouts and Flagger.",
     },
     "Inject faults": {
-        "test": "Find a workload's weaknesses by testing a copy of its pod.",
+        "test": "Find a workload's weaknesses and try fixes, using an extra pod.",
         "run": "Run the agent, which injects faults on schedule.",
         "once": "Run one monkey immediately.",
         "gameday": "Run the steps of a game day file in order.",
@@ -50,7 +50,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "resume": "Lift the halt.",
         "revert": "Revert all active faults, or only those from one run.",
         "analyse": "Record why a run failed, and unblock faults on its workload.",
-        "leave": "Stop Simian Army and remove its objects from the cluster.",
+        "leave": "Stop this installation and remove its objects from the cluster.",
     },
     "Used by the Helm chart": {
         "watchdog": "Revert faults if the agent dies.",

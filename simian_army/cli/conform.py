@@ -49,8 +49,8 @@ NAMED = 8
 
 
 NO_FILE = (
-    "the GitHub and GitLab formats require file paths, so they cannot be used with a cluster or standard input: "
-    "save the manifests to a file and check it with -f"
+    "the GitHub and GitLab formats require file paths, so they cannot be used when reading from a cluster or "
+    "standard input: save the manifests to a file and check it with -f"
 )
 
 
@@ -91,7 +91,8 @@ def conform(
         Form | None,
         typer.Option(
             "--format",
-            help="The output format. Default: inferred from the --output file extension, otherwise a table.",
+            help="The output format. By default, it is inferred from the --output file extension, falling back to a "
+            "table.",
         ),
     ] = None,
     file: Annotated[
@@ -205,7 +206,7 @@ def _print(found: Findings, again: str) -> None:
         output.say(f"{found.coverage.summary}. {untested_text(found.coverage)}".strip())
     output.say(_summary(found))
     if len(names) > FEW:
-        output.say(f"`{simian(f'conform TARGET{again}')}` shows how to fix a target's findings")
+        output.say(f"run `{simian(f'conform TARGET{again}')}` to see how to fix a specific target")
 
 
 def _summary(found: Findings) -> str:

@@ -56,7 +56,7 @@ def serve_console(
         changed = list[LoadedConfig]()
         watcher = ConfigWatcher(loaded, read_config, _note_refusal, changed.append, on_return=lambda: None)
         with open_context(loaded) as context, open_console(context, game_days=files, port=port) as url:
-            may = "view, stop and start" if loaded.settings.console.start else "view and stop"
+            may = "view, start and stop" if loaded.settings.console.start else "view and stop"
             output.say(
                 f"Serving the console for {loaded.settings.fleet} at {url}/ "
                 f"(you can {may} faults). Press Ctrl-C to quit."

@@ -40,7 +40,8 @@ def coverage(
         typer.Option(
             "--fail-under",
             metavar="PERCENT",
-            help="Exit with code 1 if less than this percentage of opted-in workloads have an up-to-date test result.",
+            help="Exit with code 1 if the percentage of opted-in workloads with an up-to-date test result is below "
+            "this value.",
         ),
     ] = None,
     file: Annotated[
@@ -180,6 +181,6 @@ def exit_code(found: Coverage, fail_under: float | None) -> int:
         )
         return EXIT_CODES["failed"]
     if found.gaps:
-        output.print_error(f"coverage is inconclusive: could not read {found.gaps[0]}")
+        output.print_error(f"the coverage check is inconclusive: could not read {found.gaps[0]}")
         return EXIT_CODES["inconclusive"]
     return 0

@@ -45,7 +45,8 @@ def day(
             "--step",
             metavar="STEP",
             min=1,
-            help="Reject the command unless it applies to this step number. Ignored for `stop` and `watch`.",
+            help="The number of the step you expect the command to affect. If it would affect another step, the "
+            "command is rejected. Ignored for `stop` and `watch`.",
         ),
     ] = None,
     reason: Reason = "",
@@ -87,7 +88,7 @@ def _find_day(context: Context, day_id: str) -> str:
     days = list(open_days(context.ledger, context.clock.now(), context.day_locks))
     if day_id:
         others = f", {suggest_or_list(day_id, [found.day.id for found in days])}" if days else ""
-        raise UsageError(f"the ledger has no game day {day_id!r}{others}")
+        raise UsageError(f"game day {day_id!r} was not found in the ledger{others}")
     meant = [found.day for found in days if found.is_running is not False] or [found.day for found in days[-1:]]
     if not meant:
         raise Refused(f"no game day is running; start one with `{simian('gameday FILE')}`")

@@ -56,7 +56,11 @@ def gameday(
     ] = None,
     patience: Annotated[str | None, typer.Option("--wait", metavar="DURATION", help=WAIT_HELP)] = None,
     restart: Annotated[
-        bool, typer.Option("--restart", help="After a crash, start from the first step instead of resuming.")
+        bool,
+        typer.Option(
+            "--restart",
+            help="If an earlier run of this game day crashed, start from the first step instead of resuming.",
+        ),
     ] = False,
     dry_run: DryRun = False,
     report: ReportFiles = None,

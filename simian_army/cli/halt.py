@@ -45,7 +45,7 @@ def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json:
         elif code:
             output.note(result.summary)
     if not as_json:
-        output.say(f"Run `{revert}` to wait until all faults are reverted and see any failures.")
+        output.say(f"To wait for all faults to be reverted and see whether any reverts failed, run `{revert}`.")
         output.say(f"`{resume}` lifts the halt.")
         if not reason.strip():
             output.say("To record the reason, run this command again with --reason TEXT.")
@@ -68,7 +68,9 @@ def _halt(file: Path, reason: str, *, as_json: bool) -> FleetResult:
         output.note(message)
     if out_of_reach:
         return FleetResult(
-            f"halted, but {output.count(len(out_of_reach), 'fault')} cannot be reverted with this configuration", 1
+            f"halted, but {output.count(len(out_of_reach), 'fault')} in another cluster, account or server cannot be "
+            "reverted with this configuration",
+            1,
         )
     return result
 
@@ -91,7 +93,7 @@ def _result(loaded: LoadedConfig, halted: Halted, cluster: ClusterHalt | None) -
         return FleetResult(HALTED)
     if cluster and cluster.error:
         problem = f"cannot annotate ConfigMap {cluster.configmap}: {cluster.error}"
-        return FleetResult(f"any agent running in the cluster is NOT HALTED: {problem}", 1)
+        return FleetResult(f"if an agent is running in the cluster, it is NOT HALTED: {problem}", 1)
     if halted.event:
         return FleetResult(f"halted, but {halted.doubt}")
     return FleetResult(

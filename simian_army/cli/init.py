@@ -76,7 +76,7 @@ def init(
         ),
     ] = "",
 ) -> None:
-    """Create a commented configuration file and a fleet key. Existing files are never overwritten."""
+    """Create a commented configuration file and a signing key. Existing files are never overwritten."""
     if key_secret:
         from simian_army.monitoring import log
 
@@ -142,4 +142,4 @@ def write_key(port: SecretsPort, namespace: str, name: str, field: str, copy_in:
         return write_key(port, namespace, name, field, copy_in)
     if written:
         return f"{place} already contains a signing key"
-    return f"wrote {'the previous fleet key' if copied else 'a new fleet key'} to {place}"
+    return f"wrote {'the previous signing key' if copied else 'a new signing key'} to {place}"

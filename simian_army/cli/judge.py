@@ -49,8 +49,8 @@ def judge(
         str,
         typer.Argument(
             metavar="NEW",
-            help="The new release's metrics file. With --query, pass the value that identifies the release (such as "
-            "v2), which replaces $members in the query. With --cloudwatch, pass the metric's dimensions.",
+            help="The new release's metrics file. With --query, pass a release identifier instead (such as v2); it "
+            "replaces $members in the query. With --cloudwatch, pass the metric's dimensions instead.",
         ),
     ],
     unaffected: Annotated[
@@ -65,7 +65,8 @@ def judge(
         typer.Option(
             "--query",
             metavar="[NAME=]PROMQL",
-            help="A PromQL query to run for each release. $members expands to the NEW or OLD argument. Repeatable.",
+            help="A PromQL query to run twice: once with $members set to the NEW argument, and once with it set to "
+            "OLD. Repeatable.",
         ),
     ] = None,
     prometheus: Annotated[
@@ -87,7 +88,12 @@ def judge(
         ),
     ] = "Average",
     last: Annotated[
-        str, typer.Option("--last", metavar="TIME", help="The period to compare; both releases must have data.")
+        str,
+        typer.Option(
+            "--last",
+            metavar="TIME",
+            help="Length of the period to compare, ending now. Both releases must have data for this period.",
+        ),
     ] = "1h",
     every: Annotated[str, typer.Option("--every", metavar="TIME", help="The interval between samples.")] = "1m",
     allow: Annotated[
@@ -95,7 +101,8 @@ def judge(
         typer.Option(
             "--allow",
             metavar="[NAME=]AMOUNT",
-            help="The allowed change: 10% (increase), -10% (decrease) or 0.005 (in the metric's unit). Repeatable.",
+            help="The allowed change in a metric, such as 10% (increase), -10% (decrease) or 0.005 (absolute, in the "
+            "metric's units). Repeatable.",
         ),
     ] = None,
     missing: Annotated[
@@ -127,15 +134,20 @@ def judge(
         ),
     ] = "",
     kayenta: Annotated[
-        bool, typer.Option("--kayenta", help="Use the rules of Kayenta, Spinnaker's canary judge.")
+        bool, typer.Option("--kayenta", help="Use the same scoring rules as Kayenta, Spinnaker's canary judge.")
     ] = False,
     report: Annotated[
-        Path | None, typer.Option("--report", metavar="FILE", help="Also write a report: .html (with charts) or .json.")
+        Path | None,
+        typer.Option(
+            "--report", metavar="FILE", help="Also write a report to this file: .html (with charts) or .json."
+        ),
     ] = None,
     history: Annotated[
         Path | None,
         typer.Option(
-            "--history", metavar="FILE", help="Store results in this file, and fail if small regressions accumulate."
+            "--history",
+            metavar="FILE",
+            help="Keep a history of results in this file, and fail if small regressions add up across releases.",
         ),
     ] = None,
     release: Annotated[
@@ -143,7 +155,8 @@ def judge(
         typer.Option(
             "--release",
             metavar="NAME",
-            help="The new release's name in the --history file. Use this if NEW is a generic name, such as canary.",
+            help="The name to record for the new release in the --history file. Use this if NEW is a generic name, "
+            "such as canary.",
         ),
     ] = None,
     previous: Annotated[
@@ -151,8 +164,8 @@ def judge(
         typer.Option(
             "--previous",
             metavar="NAME",
-            help="The old release's name in the history. Defaults to OLD. With --release, or if OLD is a generic name "
-            "such as stable, defaults to the last release that passed.",
+            help="The old release's name in the --history file. If --release is set, or if NEW or OLD is a generic "
+            "name such as `stable`, the default is the last release that passed. Otherwise, the default is OLD.",
         ),
     ] = None,
     good: Annotated[
@@ -298,7 +311,7 @@ def _by_metric(option: str, texts: Sequence[str], measured: Measured, parse: Cal
     for text in texts:
         name, _, value = text.rpartition("=")
         if name and name not in known:
-            raise UsageError(f"{option}: there is no metric {name!r}; {suggest_or_list(name, known)}")
+            raise UsageError(f"{option}: unknown metric {name!r}; {suggest_or_list(name, known)}")
         if name in found:
             raise UsageError(f"{option} is specified twice for {name or 'all metrics'}: remove one")
         try:

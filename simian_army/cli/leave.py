@@ -27,7 +27,7 @@ def leave(
         float,
         typer.Option("--seconds", min=1, help="Maximum time to wait for faults to end and pods to stop, in seconds."),
     ] = 240,
-    reason: Reason = "Simian Army is being uninstalled",
+    reason: Reason = "the fleet is being uninstalled",
     as_json: AsJson = False,
 ) -> None:
     """Halt the fleet, revert all faults, stop the agent and watchdog, and delete their objects in the cluster.

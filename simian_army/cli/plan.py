@@ -150,7 +150,7 @@ def _print(upcoming: UpcomingRuns) -> None:
     if upcoming.halt:
         output.say(f"no faults will be injected: {halt_text(upcoming.halt)}", "red")
     if not upcoming.monkeys:
-        output.say("the configuration has no monkeys, so no run is planned", "bold")
+        output.say("the configuration has no monkeys, so no runs are planned", "bold")
     explained: dict[str, str] = {}
     for monkey in upcoming.monkeys:
         _print_monkey(upcoming, monkey, explained)

@@ -107,7 +107,11 @@ def _undo(plugin: Plugin) -> Iterator[str]:
     if about and plugin.options.own_opt_in:
         yield f"This fault requires a separate opt-in: simian-army/chaos.{plugin.name}=enabled."
     if about and not about["reversible"]:
-        over = "is a single operation that runs to completion" if plugin.options.effect_takes else "is momentary"
+        over = (
+            "is a one-time action that the platform completes"
+            if plugin.options.effect_takes
+            else "is momentary (a one-time action)"
+        )
         yield f"The fault {over}, so there is nothing to revert."
     elif about:
         yield f"The fault stays active for the duration set by `hold`. Reverting it {_restored(about['restores'])}."

@@ -53,12 +53,13 @@ def ready(
     *,
     namespace: Namespace = None,
     wait: Annotated[
-        str, typer.Option("--wait", metavar="TIME", help="Time to wait (such as 10m) for all workloads to be ready.")
+        str, typer.Option("--wait", metavar="TIME", help="How long to wait for all workloads to be ready, such as 10m.")
     ] = "0s",
     allow_new: Annotated[
         bool,
         typer.Option(
-            "--allow-new", help="Treat workloads that are not in the ledger yet (for example, new ones) as ready."
+            "--allow-new",
+            help="Treat a workload as ready if it is not in the ledger yet (for example, because it is new).",
         ),
     ] = False,
     config: ConfigFile = DEFAULT_CONFIG,

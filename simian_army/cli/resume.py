@@ -60,5 +60,5 @@ def _print_left(answer: SourceAnswer) -> None:
     if answer.trouble:
         output.say(f"  cannot read {answer.source.where}: {answer.trouble}", "red")
     for found in answer.halts:
-        output.say(f"  still halted {describe_halt(found)}; to lift it:", "red")
+        output.say(f"  still halted {describe_halt(found)}; to lift the halt, run:", "red")
         output.command(answer.source.command(found.scope))

@@ -59,8 +59,8 @@ def revert(
         bool,
         typer.Option(
             "--force",
-            help="Mark the run's faults as ended without reverting them, and list the remaining changes. If some "
-            "faults have failed to revert, only those are marked. Requires --reason.",
+            help="Mark the run's faults as ended without reverting them, and list the changes left in place. If some "
+            "faults are stuck after repeated revert failures, only those are marked as ended. Requires --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,
@@ -137,12 +137,12 @@ def _result(options: _Options, reverted: Reverted) -> FleetResult:
         return FleetResult(f"{output.count(held, 'fault')} not reverted yet: see `{simian('status')}`", 1)
     if unreadable:
         return FleetResult(
-            "all recorded faults have been reverted, but some targets could not be checked for unrecorded ones; fix "
-            "the reported errors and retry",
+            "all recorded faults have been reverted, but the search for unrecorded faults was incomplete, so some "
+            "may still be active; fix the reported errors and retry",
             1,
         )
     faults = output.count(len(reverted.ended), "fault") if reverted.ended else "none were active"
-    return FleetResult(f"run {options.run} is reverted" if options.run else f"all faults are reverted ({faults})")
+    return FleetResult(f"run {options.run} is reverted" if options.run else f"all faults have been reverted ({faults})")
 
 
 def _print_unreadable(places: Sequence[str]) -> None:
@@ -197,8 +197,8 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
     The exit code is 0 only if every revert is verified and nothing suggests that more faults are active.
     """
     output.note(
-        f"the ledger is unavailable ({error}); "
-        "using watchdog records, annotations and tags to find active faults instead"
+        f"the ledger is unavailable ({error}); falling back to annotations, tags and watchdog records to find active "
+        "faults"
     )
     why = reverted_by(actor(), options.reason)
     with output.working("searching annotations, tags and watchdog records for active faults ..."):

@@ -166,7 +166,7 @@ def _answering(app: App) -> Iterator[None]:
 
     with open_agents_server(app) as url:
         if url:
-            note(f"serving the API for rollout tools and pipelines at {url}")
+            note(f"the API for rollout tools and pipelines is available at {url}")
         yield
 
 

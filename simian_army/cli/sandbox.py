@@ -66,8 +66,8 @@ class _Welcome(Struct):
         if url != self.url:
             output.say(f"\nThe console is at {url}/", "bold")
             output.say(
-                "Open the console's Game day page and start the Practice game day. "
-                "Press Ctrl-C here to revert all faults and exit.",
+                "In the console, open the Game day page and start the Practice game day. Press Ctrl-C in this "
+                "terminal to revert all faults and exit.",
                 hang=0,
             )
         if self.browser and not self.url:
@@ -76,7 +76,9 @@ class _Welcome(Struct):
 
 
 def _print_commands(files: Sandbox) -> None:
-    output.say("\nAn agent, toxiproxy and a small Kubernetes cluster with a sample shop are running on 127.0.0.1.")
+    output.say(
+        "\nAn agent, toxiproxy and a small Kubernetes cluster with a sample shop application are running on 127.0.0.1."
+    )
     output.say("Your own clusters, kubeconfig and ledger are not touched.")
     output.say("\nTo use the sandbox, paste this into a second terminal:", "bold")
     program = split(as_called("simian status"))[0]

@@ -224,7 +224,11 @@ def _find_agent(context: Context) -> tuple[Leader | None, str]:
 def _mode(agent: Leader | None, error: str, *, has_monkeys: bool) -> str:
     """Describe whether the running agent injects real faults or is in dry-run mode."""
     if agent is None:
-        return "cannot determine whether faults are being injected" if error else "no agent to run scheduled faults"
+        return (
+            "cannot determine whether the agent is running in live or dry-run mode"
+            if error
+            else "no agent is running, so no scheduled faults will be injected"
+        )
     if agent.config is None:
         return "cannot determine whether the agent is in dry-run mode"
     if agent.config.dry_run:

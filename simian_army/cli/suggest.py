@@ -18,12 +18,14 @@ from simian_army.gameday.suggested_steps import write_suggestion
 
 
 def suggest(
-    target: Annotated[str, typer.Argument(help="A Deployment or StatefulSet, such as shop/web, or an AWS resource.")],
+    target: Annotated[str, typer.Argument(help="A Deployment or StatefulSet (such as shop/web), or an AWS resource.")],
     *,
     namespace: Namespace = None,
     file: Annotated[
         Path | None,
-        typer.Option("-o", "--output", metavar="FILE", help="Write to FILE instead of stdout. FILE must not exist."),
+        typer.Option(
+            "-o", "--output", metavar="FILE", help="Write to FILE instead of stdout. FILE must not already exist."
+        ),
     ] = None,
     config: ConfigFile = DEFAULT_CONFIG,
 ) -> None:

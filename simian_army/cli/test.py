@@ -55,7 +55,9 @@ def test(
     request: Annotated[
         str,
         typer.Option(
-            "--request", metavar="PATH", help="URL path to test. Default: the simian-army/request annotation."
+            "--request",
+            metavar="PATH",
+            help="URL path to test. Defaults to the simian-army/request annotation on the workload or its Service.",
         ),
     ] = "",
     port: Annotated[

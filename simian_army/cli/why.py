@@ -60,7 +60,7 @@ def why(
     """
     name = in_namespace(" ".join(target or ()), namespace)
     if not name:
-        raise UsageError("specify a target, such as deployment/web, or a namespace with -n")
+        raise UsageError("specify a target (such as deployment/web), or use -n to specify a namespace")
     loaded = read_config_for_reading(config)
     commands = command_builder(loaded.settings)
     with open_context(loaded) as context, output.working("checking all guards ..."), build_fleet(context) as fleet:
@@ -110,7 +110,7 @@ def _resolve(report: WhyReport, name: str, not_covered: str, weaknesses: Sequenc
             if is_called(name, each.target):
                 return each.target
         searched = f" ({not_covered})" if not_covered else ""
-        advice = "if this pod has been deleted, specify its workload instead to see the most recent fault"
+        advice = "if you meant a pod that has been deleted, specify its workload to see the most recent fault"
         raise UsageError(f"{error}{searched}; {advice}") from error
 
 
@@ -144,7 +144,7 @@ def _last_fault(context: Context, target: Target) -> AuditEvent | None:
 def _print_last_fault(last: AuditEvent | None, zone: tzinfo) -> None:
     if last:
         intent, when = IntentData.of(last), output.local(last.at, zone)
-        output.say(f"Last fault: {intent.fault} on {intent.target.name}, {when}, by the monkey {last.entry}")
+        output.say(f"Last fault: {intent.fault} on {intent.target.name}, {when}, injected by monkey {last.entry}")
         output.remedy(simian("audit --run {}", last.run), "To see what happened", 2)
 
 
@@ -154,7 +154,7 @@ def _print_announced(announced: Sequence[Announcement], target: Target, zone: tz
         for workload in run.workloads:
             if workload.place == group_or_id(target):
                 output.say(f"Announced: monkey {run.entry} plans to inject {run.kind} at {output.local(run.at, zone)}")
-                output.remedy(workload.spare, f"To exclude {workload.name} from faults on the day of the run", 2)
+                output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", 2)
 
 
 # --- owner notifications
@@ -180,7 +180,10 @@ def _print_owner(target: Target, receivers: Sequence[str], commands: CommandBuil
     if owner and receivers:
         output.say(f"The target's owner ({owner}) is notified of faults through {' and '.join(receivers)}.")
     elif owner:
-        output.say(f"The target's owner ({owner}) is not notified of faults: no `notices` entry lists this owner.")
+        output.say(
+            f"The target's owner ({owner}) will not receive fault notifications because no entry under `notices` "
+            "lists this owner."
+        )
     elif commands and (change := owned(target, commands)):
         output.say("This target has no owner to notify. To set an owner:")
         output.remedy(change, "", 2)
@@ -262,7 +265,7 @@ class _Printer(Value):
         If guards would deny the fault, name them and suggest how to allow it.
         """
         if answer.entry in self.after_rollouts:
-            output.say("  next run: after the next rollout of the target's workload")
+            output.say("  next run: after the target's workload is rolled out again")
         elif not answer.later:
             output.say("  This monkey has no upcoming runs: it runs only on demand, or its schedule never triggers.")
         for denying, runs in groupby(answer.later, lambda run: tuple(verdict.guard for verdict in run.denied)):
@@ -318,7 +321,7 @@ def _print_changes(needed: Sequence[Change], indent: int) -> None:
     guards: dict[str, list[str]] = {}
     for change in needed:
         guards.setdefault(change.change, []).append(change.guard)
-    first = "To allow it, first" if len(guards) > 1 else "To allow it"
+    first = "To allow the fault, first" if len(guards) > 1 else "To allow it"
     for number, (text, needing) in enumerate(guards.items()):
         output.remedy(text, f"{'then' if number else first} ({', '.join(needing)})", indent)
 

@@ -225,7 +225,7 @@ def doubts_about(faults: Sequence[PastFault], asked: Asked, moment: datetime) ->
         if fault.way and is_near:
             yield f"{about} may have been injected: the ledger records the attempt but not its outcome"
         elif fault.way and fault.has_lasting_harm and fault.intent.at < moment:
-            yield f"{about} affected this target earlier, and the target is not known to have recovered"
+            yield f"{about} affected this target earlier, and no recovery has been recorded since"
         elif fault.way and fault.may_have_lasted:
             yield f"{about} was reverted by the watchdog at an unknown time"
         elif is_near and asked.may_be_affected_by(fault.intent):

@@ -16,7 +16,9 @@ from simian_army.core.errors import Refused
 from simian_army.core.values import Value, replace
 from simian_army.report.model import Status
 
-MAY_NOT_START = "this console can only view and stop faults; to start faults from here, set `console: {start: true}`"
+MAY_NOT_START = (
+    "this console only lets you view and stop faults; to start faults from here, set `console: {start: true}`"
+)
 
 
 class Console(Value):

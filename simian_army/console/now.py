@@ -163,7 +163,7 @@ def _harm_left(context: Context) -> Iterator[str]:
 
 def _until(context: Context, runs: Sequence[OpenRun]) -> str:
     if any(run.is_stuck for run in runs):
-        return "with repeated revert failures"
+        return "still active after repeated revert attempts"
     last = max((run.ends for run in runs if run.ends), default=None)
     if last is None:
         return f"waiting for {join_first([run.recovering for run in runs], 2)} to recover"
@@ -220,7 +220,7 @@ def _tasks(context: Context, in_ledger: Sequence[tuple[AuditEvent, Phase]]) -> I
             yield Task(text, attempt.run, list(after_bad_outcome(attempt.run, attempt.group)), blocked)
     for pending in pending_approvals(ledger, now):
         until = f"{pending.until.astimezone(context.zone):%a %H:%M %Z}"
-        text = f"{pending.fault.kind} on {pending.fault.target} is waiting for approval until {until}"
+        text = f"{pending.fault.kind} on {pending.fault.target} is awaiting approval (deadline: {until})"
         yield Task(text, pending.run.id, [Advice("To approve it", pending.command)])
 
 
@@ -250,10 +250,8 @@ def _agent_text(around: FleetState, *, holds_faults: bool, is_overdue: bool) -> 
         ends = (
             watchdog if around.watchdog.runs else " No watchdog is running either, so use this page to stop the faults."
         )
-        return (
-            "No agent uses this ledger."
-            f"{ends if holds_faults else ' If your agent runs in a cluster, open its console.'}"
-        )
+        hint = " If your agent runs in a cluster, open that agent's console instead."
+        return f"No agent is using this ledger.{ends if holds_faults else hint}"
     if leader.config and leader.config.by_command:
         return f"No agent is running. {leader.name} is injecting faults with a one-off command."
     mode = "" if leader.config is None else " in dry-run mode" if leader.config.dry_run else " in live mode"

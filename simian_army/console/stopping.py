@@ -115,12 +115,17 @@ def _stop_everything(visit: Visit) -> Answer:
     leader, error = visit.console.readings.leader.begin()()
     if halted.event and leader and leader.config is None:
         text = f"{leader.name} may be using a different ledger. To halt that agent, use its own console. {result}"
-        return Answer("Halted in this ledger only:", text, "failed" if left.held else "inconclusive", lines)
+        return Answer(
+            "The halt applies only to agents that use this ledger:",
+            text,
+            "failed" if left.held else "inconclusive",
+            lines,
+        )
     if halted.event is None:
         lines.append(f"The halt is stored in {halt_file(loaded).where}, so it only affects agents that read that file.")
     elif not leader and not error:
         lines.append(
-            "No agent uses this ledger. If your agent runs in a cluster, it has not been halted: use that agent's "
+            "No agent is using this ledger. If your agent runs in a cluster, it has not been halted: use that agent's "
             "console to halt it."
         )
     return Answer("Halted:", f"new faults are blocked. {result}", answer.status, lines)

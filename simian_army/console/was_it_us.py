@@ -104,7 +104,7 @@ def parse_time(text: str, now: datetime, zone: tzinfo) -> datetime:
     try:
         moment = _read_time(text, now.astimezone(zone)).astimezone(UTC)
     except (ValueError, OverflowError) as error:
-        hint = "use a format such as 14:05, 2026-11-23 14:05, or 20m (20 minutes ago)"
+        hint = "use a value such as `14:05`, `2026-11-23 14:05` or `20m` (20 minutes ago)"
         raise UsageError(f"{quoted(text)} is not a valid time; {hint}.") from error
     if moment < EARLIEST:
         raise UsageError(f"{quoted(text)} is before {EARLIEST.year}.")

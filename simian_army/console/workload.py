@@ -141,9 +141,9 @@ def _analyse(visit: Visit) -> Answer:
         if not is_blocking and any(event.phase is Phase.ANALYSED for event in events):
             raise UsageError(f"run {run} has already been analysed")
         if not is_blocking and result_of(events).word != "failed":
-            raise UsageError(f"run {run} did not fail, so it needs no analysis")
+            raise UsageError(f"run {run} did not fail, so there is nothing to analyse")
         record_analysis(context, run_of(events[0]), causes, notes.append)
-    return Answer("Recorded:", f"the analysis of run {run}. This run no longer blocks new faults.", lines=notes)
+    return Answer("Recorded:", f"your analysis of run {run}. This run no longer blocks new faults.", lines=notes)
 
 
 def _causes_in(values: Mapping[str, str]) -> Sequence[CauseRow]:

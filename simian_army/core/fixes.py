@@ -25,7 +25,10 @@ def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
         text = f"run {group} on {needed} or more nodes, or exclude the DaemonSet from faults"
     elif now == 1:
         one = f"{group} has only one {noun.removesuffix('s')}, so any fault causes an outage"
-        text = f"{one}: scale it to at least {needed} replicas if they can run concurrently, or exclude it from faults"
+        text = (
+            f"{one}: scale the workload to at least {needed} replicas (if it supports multiple replicas), or exclude "
+            "it from faults"
+        )
     else:
         text = f"scale {group} to at least {needed} {noun}, or exclude it from faults"
     return Fix("other", text, _MEMBERS, str(needed), ("group", group))

@@ -98,7 +98,9 @@ def _requirements_of_query(query: str) -> Iterator[re.Match[str]]:
         match = re.compile(_REQUIREMENT).match(query, position)  # compiled on first use, then cached by re
         if match is None:
             found = quoted(query[position:])
-            raise ValueError(f"unable to parse requirement: found {found}, expected: a label requirement")
+            raise ValueError(
+                f"unable to parse requirement: expected a label selector such as app=web, but found {found}"
+            )
         yield match
         position = match.end()
 
@@ -108,7 +110,7 @@ def _read_match_labels(selector: Mapping[str, Any]) -> list[tuple[str, str]]:
         raise ValueError(f"{selector!r} is not a valid label selector")
     pairs = selector.get("matchLabels") or {}
     if not isinstance(pairs, Mapping):
-        raise ValueError(f"matchLabels: {pairs!r} is not a mapping of labels")
+        raise ValueError(f"matchLabels: {pairs!r} is not a mapping of label keys to values")
     return sorted(pairs.items())
 
 

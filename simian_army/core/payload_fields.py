@@ -193,7 +193,7 @@ def part(key: str, kind: type[P], *, optional: bool = False) -> P:
 
 
 def rows(key: str, kind: type[P]) -> Sequence[P]:
-    """Declare a list of nested payloads. Items that are not objects are skipped."""
+    """Declare a field that holds a list of nested payloads. Items that are not JSON objects are skipped."""
 
     def decode(items: Sequence[object]) -> Sequence[P]:
         return [kind.from_json(cast("Json", item)) for item in items if isinstance(item, OBJECT)]

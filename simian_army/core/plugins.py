@@ -39,7 +39,7 @@ _PARAMETER = re.compile(r"^    (\w+): (.*?)(?=^    \w+: |\Z)", re.MULTILINE | re
 IMPORT = 15.0  # seconds allowed for importing a third-party plug-in: large libraries on a cold disk are slow
 
 UNKNOWN_END = f"unknown; assume that {STAYS}"
-NOTHING_TO_REVERT = "nothing to revert for a momentary fault"
+NOTHING_TO_REVERT = "nothing to revert, because the fault is a one-time action"
 """Default descriptions of what happens to an active fault if both the agent and the watchdog die.
 
 They apply to fault kinds that do not describe this in their ``without_agent`` attribute. ``UNKNOWN_END`` is used for
@@ -71,7 +71,7 @@ class Plugin(Value):
             kind: FaultKind = make() if self.origin.startswith(f"{OURS} ") else TimeLimited().do(make)
         except Exception as error:  # a plug-in may raise anything
             why = f"{type(error).__name__}: {error}"
-            raise PluginError(f"the fault {self.name} from {self.origin} cannot be created: {why}") from error
+            raise PluginError(f"cannot initialise the fault plug-in {self.name} from {self.origin}: {why}") from error
         return kind
 
     def create_monkey(self, arguments: Mapping[str, Any], platform: str) -> Monkey:

@@ -46,7 +46,7 @@ class RevertFailure(Value):
         option, scope = (" --namespace {}", [namespace]) if namespace else ("", [])
         if self.reason.code in (Code.LOST_MARK, Code.EFFECT_REMAINS):
             names = self.unmarked or name
-            instruction = "To allow the fault to be reverted, restore the label that the fault added"
+            instruction = "Restore the fault's label so that the fault can be reverted"
             command = kubectl("label {} {} {}" + option, kind, names, f"{LABEL}=true", *scope)
         elif self.reason.code is Code.EDIT_CONFLICT:
             instruction = "To repair the object, manually undo the fault's changes"

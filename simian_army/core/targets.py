@@ -237,7 +237,9 @@ def find_by_name(name: str, found: Sequence[Target]) -> Target:
     """
     target = resolve(name, found, THIS_MONKEY)
     if isinstance(target, NamedScope):
-        raise UsageError(f"{target.scope} is a whole namespace, region or server; specify a single target in it")
+        raise UsageError(
+            f"{target.scope} refers to an entire namespace, region or server; specify a single target within it"
+        )
     return target
 
 

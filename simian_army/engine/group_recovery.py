@@ -297,7 +297,9 @@ class GroupRecoveryCheck(Struct):
             pending.inconclusive = pending.inconclusive or unseen
             return self._results.clean(pending, health, passed)
         if passed > pending.limit and (pending.missing or health.whole is not None):
-            first = "" if pending.checked else f" (the first health check ran {passed:.0f} s after the fault)"
+            first = (
+                "" if pending.checked else f" (the first health check did not run until {passed:.0f} s after the fault)"
+            )
             return self._results.late(pending, _unhealthy_groups(pending, health, reach) + first)
         # A group whose health can never be known, such as a bare Job, must not stop the fault from being judged.
         recovered = [name for name in pending.missing if name in reach and _is_settled(reach[name])]

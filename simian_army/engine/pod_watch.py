@@ -35,7 +35,7 @@ The report lists at most ``MAX_EVENTS`` pod events, ``MAX_NAMES`` client workloa
 SAMPLE = 20
 """The number of pods to sample from each workload when looking for the Services that select it."""
 
-INTERRUPTED = "pods: the monitoring process exited before the run finished"
+INTERRUPTED = "pods: the process that was monitoring them exited before the run finished"
 
 Key: TypeAlias = tuple[str, str]
 
@@ -285,7 +285,9 @@ class PodWatch(Struct):
         try:
             found = self.sources[target.platform]().callers([target] if target.kind == "service" else pods)
         except Exception as error:  # noqa: BLE001 - otherwise every tick would list all workloads again
-            found = Callers(gaps=(f"callers: cannot look up the target's clients ({type(error).__name__})",))
+            found = Callers(
+                gaps=(f"callers: cannot determine which workloads call the target ({type(error).__name__})",)
+            )
         # Tenants can read a GameDay object's result, so it must not name workloads outside their namespace.
         groups = {group for group in found.groups - watched.groups if only_in in ("", group.partition("/")[0])}
         self._follow(watched, groups)

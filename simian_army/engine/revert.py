@@ -133,7 +133,10 @@ class OpenFault(Struct):
         """
         if self.unchecked_since is None or now - self.unchecked_since < MAX_UNCHECKED:
             return NO_REASON
-        text = f"could not confirm the target's opt-in within {MAX_UNCHECKED:g} s: {self.problem or 'no response yet'}"
+        text = (
+            f"could not confirm within {MAX_UNCHECKED:g} s that the target is still opted in: "
+            f"{self.problem or 'no response yet'}"
+        )
         return Reason(Code.CONSENT_UNCHECKED, text)
 
 

@@ -74,7 +74,7 @@ def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequ
     """
     day, order = log.read(day_id), request.order
     if not day.result and locks.is_kept(day) is False:
-        raise Refused(f"{day.id} was interrupted, and no process is running it{how_to_resume(day)}")
+        raise Refused(f"{day.id} was interrupted and is no longer running{how_to_resume(day)}")
 
     def event_for(day: GameDayProgress) -> OrderData:
         offer = next((offer for offer in offers(day) if offer.order == order), None)
@@ -84,8 +84,8 @@ def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequ
             raise Refused(f"{day.id} cannot {'continue' if order == GO_ON else order} now: {state_text(day)}")
         if offer.number and request.number not in (0, offer.number):
             raise Refused(
-                f"`{order}` was meant for step {request.number}, but would now apply to step {offer.number}: "
-                f"{state_text(day)}"
+                f"the `{order}` command was not applied, because it was meant for step {request.number} and would now "
+                f"affect step {offer.number}: {state_text(day)}"
             )
         why = Reason(request.code, one_line(request.reason, LONGEST_REASON))
         return OrderData(what=ORDERED, order=order, number=offer.number, coded_why=why)
@@ -100,7 +100,7 @@ def state_text(day: GameDayProgress) -> str:
     if day.stopped:
         return f"{day.stopped.by} has stopped the game day"
     if day.dry_run:
-        return "this is a dry run, which never pauses between steps"
+        return "this is a dry run, so there are no pauses between steps"
     if day.wait and day.next_step:
         return f"the game day is waiting before step {day.next_step} ({day.wait.why})"
     if day.current and day.step(day.current).is_running:

@@ -180,7 +180,9 @@ def _only_leader(
                             locks.remove(name)
                 return
         if clock.wait(stop, POLL_INTERVAL) or clock.monotonic() > deadline:
-            raise UsageError(f"cannot start the game day in {plan.file}: another process is already starting it")
+            raise UsageError(
+                f"cannot start the game day defined in {plan.file}: another process is already starting it"
+            )
 
 
 def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -> None:

@@ -153,7 +153,7 @@ def _interventions(day: GameDayProgress) -> list[str]:
         repeaters, skippers = (day.who_ordered(order, number) for order in (REPEAT, SKIP))
         if repeaters:
             has_result = sum(each.state == DONE for each in step.tries) > 1
-            caveat = "" if has_result else ", but the rerun has no result"
+            caveat = "" if has_result else ", but the rerun produced no result"
             found.append(f"{', '.join(repeaters)} repeated step {number}{caveat}")
         if skippers and step.state == SKIPPED:
             found.append(f"{skippers[-1]} skipped step {number}")

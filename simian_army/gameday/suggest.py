@@ -158,7 +158,7 @@ def _read_workload(context: EngineContext, platform: Platform, name: str) -> tup
     """
     named = resolve(name, [target for kind in KINDS for target in platform.find(Selector(kind))], "this command")
     if isinstance(named, NamedScope):
-        raise UsageError(f"{named.scope} is a namespace: specify one of its workloads")
+        raise UsageError(f"{named.scope} is a namespace, not a workload: specify a workload in that namespace")
     monkey = pick("monkey", CONFORMITY).create_monkey({}, KUBERNETES)
     facts = (*needs_of(monkey, KUBERNETES).facts, PLACEMENT, POD_SPEC)
     selector = Selector(named.kind, (named.scope,), names=(named.name,), facts=tuple(dict.fromkeys(facts)))

@@ -65,7 +65,11 @@ def find_readable(platform: Platform, selector: Selector) -> Sequence[Target]:
     try:
         return platform.find(selector)
     except PlatformError as error:
-        warn("omitting some suggested steps: cannot list their targets", about=selector.kind, why=str(error))
+        warn(
+            "skipping some step suggestions because their targets could not be listed",
+            about=selector.kind,
+            why=str(error),
+        )
         return ()
 
 
@@ -103,7 +107,7 @@ def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
         (
             about.pods > 1,
             _held("A replica is missing", "scale-down", workload, to=about.pods - 1),
-            "While a pod is missing, the others should carry its load.",
+            "While one pod is down, the remaining pods should handle its traffic.",
         ),
         (
             config,

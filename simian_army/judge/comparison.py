@@ -142,7 +142,7 @@ class RunComparison(Struct):
             return Answer(
                 JUDGE,
                 Sample(round(now, 1), self.score, self.fine),
-                limit="the affected targets performed no worse than the control group",
+                limit="the affected targets perform no worse than the control group",
                 unit="score",
                 detail=f"{JUDGE}: {self.detail}",
                 grace=grace,

@@ -108,7 +108,7 @@ def _describe_end(affected: Series, unaffected: Series) -> str:
     silent = next(number for number, value in enumerate(reversed(affected)) if is_number(value))
     if sum(map(is_number, unaffected[len(affected) - silent :])) < max(ENDED, ENDED_SHARE * len(affected)):
         return ""
-    return f"the affected group stopped reporting: the last {silent} of its {len(affected)} samples are missing"
+    return f"the affected group stopped reporting data: the last {silent} of its {len(affected)} samples are missing"
 
 
 def _pairs(metric: Metric, affected: Series, unaffected: Series, length: int) -> Pairs:

@@ -141,7 +141,10 @@ def describe_zeros(metric: Metric, affected: Series, unaffected: Series) -> str:
     if metric.absolute is not None or count * 4 <= len(affected):
         return ""
     samples = f"{count} of {len(affected)} samples"
-    return f"cannot compute a percentage change, because only the control group reports 0 in {samples}; {AMOUNT}"
+    return (
+        f"cannot compute a percentage change, because in {samples} the control group reports 0 but the affected group "
+        f"does not; {AMOUNT}"
+    )
 
 
 def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:

@@ -187,7 +187,7 @@ def _result(metric: Metric, found: Classification) -> MetricResult:
     ends = sorted((abs(found.low), abs(found.high)))
     reason = f"{ends[0]:.3g} to {ends[1]:.3g} {'lower' if found.label == 'Low' else 'higher'} in the affected group"
     if found.label == "Pass":
-        reason = "no significant change beyond the threshold"
+        reason = "no regression is both statistically significant and larger than the threshold"
     ratio = found.effect if metric.absolute is None and is_number(found.effect) else None
     return MetricResult(metric.name, metric.role, status, reason, difference=ratio)
 

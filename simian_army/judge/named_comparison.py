@@ -136,7 +136,7 @@ class NamedComparison(Value):
         first = math.ceil((warm - buckets.start) / buckets.length)
         if first >= buckets.count:
             warm_up = span(timedelta(seconds=self.warm_up))
-            ignored = f"samples are ignored for {warm_up} after a release or rollout step starts"
+            ignored = f"samples are ignored for the first {warm_up} of a release or rollout step"
             return nothing_compared(samples.releases, f"{samples.releases[0]} is warming up: {ignored}")
         recent = [[_slice(found, first, buckets.count) for found in group] for group in (samples.new, samples.old)]
         buckets = Buckets(buckets.start + first * buckets.length, buckets.length, buckets.count - first)

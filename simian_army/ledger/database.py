@@ -195,7 +195,9 @@ class Database(ABC):
 
 
 _SERVER_GONE = "the connection to the server was lost; the next operation will reconnect"
-_SERVER_HANGS = "the server is not responding: check the server and the network. The next operation will try again"
+_SERVER_HANGS = (
+    "the server is not responding; check the server and the network (the next operation will try to reconnect)"
+)
 _ADVICE = (
     ("locked", "another process holds the ledger's lock: find its PID with `fuser FILE`, then try again"),
     ("not a database", "the file is not an SQLite database: use another file, or restore this one from a backup"),
@@ -205,7 +207,7 @@ _ADVICE = (
         "unable to open",
         "the file cannot be opened: grant this user read and write permission on the file and its directory",
     ),
-    ("disk I/O error", "check the disk, which may be full or unavailable"),
+    ("disk I/O error", "check whether the disk is full or unavailable"),
     ("disk is full", "free some disk space and try again"),
     ("no such table", "a table is missing: restore the SQLite database and its .head file from a backup"),
     ("append-only", "rows cannot be changed because the ledger is append-only"),
@@ -229,8 +231,8 @@ _ADVICE = (
     (
         "timeout",
         (
-            "the server or the network is not responding, or a transaction is blocking the ledger; "
-            "the next operation will try again"
+            "the server is not responding, the network is down, or another transaction has locked the ledger; the "
+            "next operation will try again"
         ),
     ),
     ("closed the connection", _SERVER_GONE),

@@ -138,7 +138,8 @@ class SqlLedger(Struct):
             if newest:
                 ledger._check_key(
                     newest,
-                    "use the key that the ledger was created with; if the key is correct, the ledger has been modified",
+                    "use the key that the ledger was created with; if you are already using that key, the ledger has "
+                    "been modified",
                 )
         except BaseException:
             ledger.close()
@@ -474,7 +475,7 @@ class SqlLedger(Struct):
         if self.database.file is None and not self.head_file.path.exists():
             seq, path = newest["seq"], self.head_file.path
             logging.getLogger(__name__).warning(
-                "creating the missing head file %s, which records the ledger's latest row (%s)", path, seq
+                "the head file %s is missing; creating it from the ledger's latest row (%s)", path, seq
             )
             self.head_file.create(Head(seq, newest["hash"]))
 
@@ -491,7 +492,8 @@ def _open_database(text: str, *, read_only: bool = False) -> Database:
 def _default_head(database: Database) -> Path:
     if database.file is None:
         raise LedgerError(
-            f"a head file path is required for the ledger {database.label}; only SQLite ledgers have a default"
+            f"the ledger {database.label} needs a path for its head file (which records the newest row); only SQLite "
+            "ledgers have a default path"
         )
     return beside(database.file, "head")
 

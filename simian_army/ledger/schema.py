@@ -151,7 +151,7 @@ def _refuse_newer(revision: str, label: str) -> None:
 
 
 def _revision(connection: Connection) -> str:
-    """Return the revision of the tables; empty for a new database."""
+    """Return the schema revision; empty for a new database."""
     if not connection.has_table("alembic_version"):
         return ""
     return str(connection.value("SELECT version_num FROM alembic_version") or "")

@@ -61,7 +61,9 @@ def parse_url(url: str) -> DatabaseUrl:
         raise LedgerError("`ledger` is not a valid database URL: use a URL such as sqlite:///simian.db")
     backend, driver, user, password, host, port, database, options = (part or "" for part in match.groups())
     if host and url.count("@") > 1:  # messages would show the end of the password as the host
-        raise LedgerError("ledger: in the user name and password, @ must be written as %40, and % as %25")
+        raise LedgerError(
+            "ledger: percent-encode special characters in the user name and password (use %40 for @ and %25 for %)"
+        )
     if backend not in _DRIVERS or driver not in {"", _DRIVERS[backend]}:
         name = f"{backend}+{driver}" if driver else backend
         raise LedgerError(f"ledger: {name} is not supported: use sqlite:///FILE or postgresql://USER:PASSWORD@HOST/DB")

@@ -116,9 +116,9 @@ class Metrics:
         }
         self._histograms = {
             "injection": histogram(
-                "injection", "Time between recording a fault in the ledger and injecting it", SHORT_STEPS
+                "injection", "Time from recording a fault in the ledger to injecting the fault", SHORT_STEPS
             ),
-            "hold": histogram("hold", "Time from injecting a fault to starting its revert", LONG_STEPS),
+            "hold": histogram("hold", "Time between injecting a fault and starting to revert it", LONG_STEPS),
             "revert": histogram("revert", "Time taken to revert a fault and verify the result", SHORT_STEPS),
             "recovery": histogram("recovery", "Time from the end of a fault to the group's recovery", LONG_STEPS),
         }

@@ -167,8 +167,8 @@ def _replayed(target: Target, mark: Mark, run: Run) -> LedgerWarning:
 
 def _copied(target: Target, text: str, origin: str) -> LedgerWarning:
     detail = (
-        f"{target} has a fault annotation or tag that was copied from {origin} and will be ignored. Check who "
-        f"copied it, then remove {marks.LABEL} and {marks.ANNOTATION}"
+        f"{target} has a fault annotation or tag copied from {origin}; the copy is ignored. Check who copied it, then "
+        f"remove {marks.LABEL} and {marks.ANNOTATION}"
     )
     return LedgerWarning("copied-mark", text, detail, target)
 

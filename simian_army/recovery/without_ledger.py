@@ -92,8 +92,8 @@ class LedgerlessRevert(Value):
         if here.id == self.cluster_uid:
             return ""
         return (
-            f"no fault was found in {describe_cluster(here)}, but the configuration is for cluster {self.cluster_uid}; "
-            "switch the kubeconfig context, or correct platforms.kubernetes.cluster_uid"
+            f"no faults were found in {describe_cluster(here)}, but the configuration is for a different cluster "
+            f"({self.cluster_uid}); switch the kubeconfig context, or correct platforms.kubernetes.cluster_uid"
         )
 
     def find(self, run: str = "") -> FoundFaults:
@@ -177,7 +177,7 @@ class LedgerlessRevert(Value):
     def _revert_one(self, orphan: OrphanedFault) -> RevertedFault:
         kind = self.kinds.get(orphan.fault.kind)
         if kind is None or not kind.reversible:
-            reason = f"the fault kind {orphan.fault.kind} is not available; install its plug-in"
+            reason = f"the fault kind {orphan.fault.kind} is not available; install the plug-in that provides it"
             return RevertedFault(orphan, Evidence(holds=False, detail=reason))
         try:
             result = verify_revert(kind, orphan.fault, kind.revert(orphan.fault, orphan.mark))

@@ -56,4 +56,8 @@ def how_to_include(events: Sequence[AuditEvent]) -> list[Advice]:
     """
     if any(event.phase is Phase.FIRED and not RunData.of(event).found for event in events):
         return [Advice("Check which targets the monkey selects", simian("check"))]
-    return [] if events[0].dry_run else [Advice("Find out how to allow faults on a target", simian("why TARGET"))]
+    return (
+        []
+        if events[0].dry_run
+        else [Advice("Find out how to enable fault injection for a target", simian("why TARGET"))]
+    )

@@ -61,7 +61,7 @@ def metric_charts(
     groups = {"affected": _series(metric.affected, judgement), "others": _series(metric.unaffected, judgement)}
     scale = Scale.around([sample.value for series in groups.values() for sample in series])
     svg = drawing(
-        f"{metric.name} over time, for affected vs. unaffected pods or instances",
+        f"{metric.name} over time: affected vs. unaffected pods or instances",
         *marked(faults, axis),
         *(curve(name, series, scale, axis) for name, series in groups.items()),
     )

@@ -179,7 +179,13 @@ def _run(run: Section, *, is_only: bool) -> Iterator[str]:
     if run.faults:
         yield _table(("time (UTC)", "what happened"), ((f"{at:%H:%M:%S}", what) for at, what in time_line(run)))
     if run.probes:
-        heads = ("steady state", "result", *STAGES, "limit", "timeline (fault period in parentheses; x = failed)")
+        heads = (
+            "steady state",
+            "result",
+            *STAGES,
+            "limit",
+            "timeline (parentheses show when the fault was active; x = failed check)",
+        )
         yield _table(
             heads,
             (

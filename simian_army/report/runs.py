@@ -220,7 +220,7 @@ def _planned(events: Sequence[AuditEvent], faults: Sequence[InjectedFault]) -> s
     kinds = ", ".join(dict.fromkeys(fault.kind for fault in faults)) or "a fault"
     hold = max((fault.hold_seconds for fault in faults), default=0.0)
     held = f" for {span(timedelta(seconds=hold))}" if hold else ""
-    return f"{kinds}{held} on {fired.wanted} of {fired.eligible} eligible targets ({fired.found} found)"
+    return f"{kinds}{held} on {fired.wanted} of {fired.eligible} eligible targets ({fired.found} found in total)"
 
 
 def _is_open(record: RunRecord) -> bool:

@@ -163,7 +163,7 @@ def when_bad(probe: MeasuredProbe, faults: Sequence[InjectedFault]) -> str:
     last = samples_of(probe)[-1]
     undone = max((fault.ended.timestamp() for fault in faults if fault.ended), default=last.at)
     passed = f", {last.at - undone:.0f} s after the fault ended" if last.at - undone >= 1 else ""
-    now = {True: "had stopped", False: "was still ongoing", None: "may still have been ongoing"}[last.fine]
+    now = {True: "had stopped", False: "was still ongoing", None: "may still have been present"}[last.fine]
     return f"The problem began {began} the fault and {now} when the last sample was taken{passed}."
 
 

@@ -149,8 +149,8 @@ def _decide(  # noqa: PLR0913 - as above
         return Readiness(name, "not ready", reason, waits, checked, known=True)
     if not ledger.is_in_use():
         why = (
-            f"the ledger {label} has not been used by an agent (dry runs do not count). Configure the same ledger as "
-            "your agent"
+            f"no agent has used the ledger {label} (dry runs do not count). Set `ledger` to the one that your agent "
+            "uses"
         )
         return replace(unknown(name, why), known=False)
     if records.error:
@@ -161,12 +161,18 @@ def _decide(  # noqa: PLR0913 - as above
         reason = f"{name} is ready: it has no active faults and no failed runs awaiting analysis."
         return Readiness(name, "ready", reason, checked=checked, known=True)
     meant = _miswritten(name, (group for wait in all_waits for group in wait.groups))
-    why = f"found no opted-in or recently tested workload with this name{_hint(name, opted_in)}"
+    why = f"no workload with this name has opted in or been tested recently{_hint(name, opted_in)}"
     if allow_new and not meant:
-        reason = f"{name} counts as ready only because of --allow-new (or ?allow_new=true over HTTP): {why}"
+        reason = (
+            f"{name} is reported as ready only because you passed --allow-new (or ?allow_new=true over HTTP): {why}"
+        )
         return Readiness(name, "ready", reason, checked=checked, known=False)
-    how = "If the workload is new or is not tested with faults, pass --allow-new (or ?allow_new=true over HTTP)"
-    why = f"this name is not in the ledger; did you mean {meant} (currently not ready)?" if meant else f"{why} {how}"
+    how = "If the workload is new or is not covered by fault injection, pass --allow-new (or ?allow_new=true over HTTP)"
+    why = (
+        f"this workload name is not in the ledger; did you mean {meant}, which is currently not ready?"
+        if meant
+        else f"{why} {how}"
+    )
     return replace(unknown(name, why), checked=checked, known=False)
 
 

@@ -86,7 +86,7 @@ class Stages(Value):
                 stage, clean_runs, why = (
                     stage + 1,
                     0,
-                    f"moved up one stage after {self.widen_after} passing runs; the last was run {run}",
+                    f"advanced one stage after {self.widen_after} passing runs, most recently {run}",
                 )
         return StagePosition(stage, clean_runs, why)
 
@@ -114,7 +114,7 @@ class Exposure(Value):
         )
 
     def __str__(self) -> str:
-        return f"stage {self.stage} of {self.of}, at most {self.limit} at a time: {self.why}"
+        return f"stage {self.stage} of {self.of}, concurrent targets limited to {self.limit}: {self.why}"
 
 
 def exposure(stages: Stages, results: Iterable[RunOutcome], eligible: int) -> Exposure:

@@ -24,16 +24,19 @@ REASONS: dict[State, str] = {
     "held": "{fault} (run {run}) is active until {time}",
     "stuck": "{fault} (run {run}) could not be reverted",
     "recorded": "{fault} (run {run}) is not in the ledger, but the watchdog reports it as active until {time}",
-    "recovering": "the workload has not yet recovered from {fault} (run {run}); the deadline is {time}",
+    "recovering": "the workload has not yet recovered from {fault} (run {run}); it has until {time} to recover",
     "unchecked": "{fault} (run {run}) counts as failed, because no recovery was observed before {time}",
-    "failed": "{fault} (run {run}) failed at {time}, and no analysis has been recorded: {detail}",
+    "failed": "{fault} (run {run}) failed at {time} and has not been reviewed with `simian analyse`: {detail}",
 }
 
-ANALYSE = "Record the failure's cause and remedy before the next release, even if that release is the fix", "analyse {}"
+ANALYSE = (
+    "Releases are blocked, including fixes. To unblock them, record why the run failed and how to fix the problem",
+    "analyse {}",
+)
 NEXT_STEPS: dict[State, tuple[str, str]] = {
     "held": ("Wait until the fault ends, or revert it now", "revert {}"),
     "stuck": (
-        "If the fault cannot be reverted, restore the target manually, then run",
+        "If the fault cannot be reverted, restore the target manually and then run",
         "revert {} --force --reason TEXT",
     ),
     "recorded": ("To revert the fault and verify that the target is restored", "revert {}"),

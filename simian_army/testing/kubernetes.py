@@ -274,7 +274,8 @@ def _object_name(obj: dict[str, Any]) -> str:
 def _marked_name(obj: dict[str, Any]) -> str:
     """Return the name of an object that has a fault's mark. For a ReplicaSet, also explain how to remove the mark."""
     copied = (
-        " (the mark was copied from the Deployment; remove it with simian_army.copies.remove_replicaset_marks)"
+        " (the fault annotation was copied from the Deployment; remove it with "
+        "simian_army.copies.remove_replicaset_marks)"
         if obj["kind"] == "ReplicaSet"
         else ""
     )

@@ -192,7 +192,7 @@ class FaultHarness(RenamedValue):
             Nonconformity: an object still has the mark; the message begins with ``when``.
         """
         marked = [name for name, run in self.world.marks() if run == mark.run]
-        expect(not marked, f"{when}, but the fault mark is still on {', '.join(marked)}")
+        expect(not marked, f"{when}, but the fault's mark was not removed from {', '.join(marked)}")
 
     def clear(self) -> None:
         """Remove every target that this harness created."""

@@ -41,7 +41,7 @@ class Failure(StrEnum):
     PROCESS_DIES = "was followed by a process crash"
     ANSWER_LOST = "was sent but received no response"
     UNREACHABLE = "failed to reach the platform"
-    UNREACHABLE_FROM_NOW_ON = "failed to reach the platform, as did all later calls"
+    UNREACHABLE_FROM_NOW_ON = "and all later calls failed to reach the platform"
 
 
 @dataclass

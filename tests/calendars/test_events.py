@@ -130,8 +130,8 @@ def test_old_series_with_few_repetitions_are_read(rule, events) -> None:
 
 
 WRONG_FILES = {
-    "a web page": (b"<html>not found</html>", "not a readable iCalendar file"),
-    "half a file": (ics(FREEZE)[:-40], "not a readable iCalendar file"),
+    "a web page": (b"<html>not found</html>", "cannot be parsed as an iCalendar file"),
+    "half a file": (ics(FREEZE)[:-40], "cannot be parsed as an iCalendar file"),
     "bytes": (b"\xff\xfe\x00", "not UTF-8"),
     "an unknown zone": (
         ics("DTSTART;TZID=Mars/Base:20260401T090000\nDURATION:PT1H"),

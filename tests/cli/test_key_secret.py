@@ -39,7 +39,7 @@ def key(secrets: OwnSecrets, namespace: str = "home") -> str:
 
 
 def test_a_key_is_written_once(secrets: OwnSecrets) -> None:
-    assert "wrote a new fleet key" in write_key(secrets, "home", "key", "key")
+    assert "wrote a new signing key" in write_key(secrets, "home", "key", "key")
     first = key(secrets)
     assert len(first) == 64
     assert write_key(secrets, "home", "key", "key") == "the Secret home/key already contains a signing key"
@@ -55,7 +55,7 @@ def test_the_next_installation_has_the_key_of_one_whose_namespace_was_deleted(
     with pytest.raises(UsageError, match="home/key does not exist"):
         write_key(secrets, "home", "key", "key", "records")
     server.apply(EMPTY)
-    assert "the previous fleet key" in write_key(secrets, "home", "key", "key", "records")
+    assert "the previous signing key" in write_key(secrets, "home", "key", "key", "records")
     assert key(secrets) == key(secrets, "records") == first
 
 

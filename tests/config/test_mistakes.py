@@ -90,7 +90,7 @@ MISTAKES = {
         ("{also: [{annotation: kubernetes.io/config.mirror, value: x}]}", ".also[0].annotation: the cluster sets this"),
         ("{also: [{label: a, value: x, faults: []}]}", ".also[0].faults: must list at least one fault"),
         ("{also: [{label: a, value: x}, {label: a, value: y}]}", ".also[1]: a is listed twice"),
-        ("{also: [{label: kube-monkey/enabled, value: enabled, faults: [node-cordon]}]}", ".also[0].faults[0]: node-cordon: kube-monkey/enabled cannot enable this fault"),
+        ("{also: [{label: kube-monkey/enabled, value: enabled, faults: [node-cordon]}]}", ".also[0].faults[0]: node-cordon: kube-monkey/enabled is a kube-monkey key, so it can only opt workloads in to faults that kill pods"),
     ],
     "safety.budget": [
         ("{per_day: 1/0}", ".per_day: '1/0' is not a valid rate: use a whole number, or a fraction"),
@@ -108,7 +108,7 @@ MISTAKES = {
         ("{keep: 120%}", ".keep: 120% is too high"),
     ],
     "safety.blackouts": [
-        ("[{monkeys: [pods]}]", "[0]: the blackout is empty"),
+        ("[{monkeys: [pods]}]", "[0]: the blackout has no conditions"),
         (
             "[{weekdays: [satt]}]",
             "[0].weekdays: 'satt' is not a day of the week (mon, tue, wed, thu, fri, sat or sun); did you mean sat?",
@@ -117,7 +117,7 @@ MISTAKES = {
         ("[{daily: 17-09}]", "[0].daily: not a valid daily window"),
         ('[{daily: "09:00-09:00"}]', "[0].daily: has the same start and end time; to cover the whole day, omit the window"),
         ("[{daily: 1700}]", '[0].daily: 1700 is not a valid time window: put it in quotes, for example "22:00-06:00"'),
-        ("[{days: Dec 32}]", "[0].days: 'Dec 32' is not a valid day of the year: use MM-DD, such as 12-24 or 12-20..01-06"),
+        ("[{days: Dec 32}]", "[0].days: 'Dec 32' is not a valid day of the year: use MM-DD, such as 12-24, or a range, such as 12-20..01-06"),
         ('[{daily: "08:00-16:00,20"}]', "[0].daily: '20' is not a valid daily window: use HH:MM-HH:MM"),
         ("[{dates: []}]", "[0].dates: the list must not be empty"),
         ("[{days: 2026-12-24}]", "[0].days: a date with a year belongs in `dates`"),
@@ -158,13 +158,13 @@ MISTAKES = {
     ],
     "observe": [
         ('{listen: "9105"}', ".listen: 127.0.0.1:9105"),
-        ('{listen: "0.0.0.0:9105"}', ".listen: also set `observe.token`"),
+        ('{listen: "0.0.0.0:9105"}', ".listen: so a token is required: set `observe.token`"),
         ('{listen: "0.0.0.0:9105", token: hunter2}', ".token: the token is shorter than 16"),
     ],
     "notices": [
         ("[{use: apprise}]", "[0].with.urls: apprise requires the parameter urls"),
         ("[{use: apprise, with: {urls: {a: hunter2}}}]", "[0]: urls: expected a list, such as"),
-        ("[{use: apprise, with: {urls: [hunter2]}}]", "[0]: urls[0] is not a valid URL (redacted here)"),
+        ("[{use: apprise, with: {urls: [hunter2]}}]", "[0]: urls[0] is not a valid URL (value redacted)"),
         ("[{use: apprise, on: [stuk], with: {urls: ['json://h']}}]", "[0].on[0]: must be 'requested'"),
     ],
     "monkeys[0]": [("{name: a, use: chaso, on: kubernetes, schedule: {every: 2h}}", ": unknown monkey 'chaso'; did you mean chaos?")],
@@ -173,9 +173,9 @@ MISTAKES = {
     "monkeys[0].schedule": [
         ("2h", (": must be a mapping of keys to values (When the monkey runs); "
                "use a setting such as `schedule: {every: 2h}`")),
-        ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: no run falls within the `between` window"),
+        ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: no scheduled run falls within the `between` window"),
         ('{cron: "0 9 30 feb *"}', ": the schedule would never run: the `cron` expression specifies a nonexistent date"),
-        ('{cron: "0 8 * * 1-5"}', ".cron: cron implementations number weekdays differently; use names, such as mon-fri"),
+        ('{cron: "0 8 * * 1-5"}', ".cron: numeric days differ between cron implementations; use names such as mon-fri"),
         ('{cron: "0 0 1 * mon"}', ".cron: sets both a day of the month and a weekday, which is ambiguous"),
         ('{cron: "@reboot"}', ".cron: '@reboot' must have 5 fields (minute hour day month weekday), but has 1"),
         ('{cron: "@every day"}', ".every: 'day' is not a valid duration"),
@@ -183,7 +183,7 @@ MISTAKES = {
         ("{after: rollout, jitter: 5m}", ": to wait after a rollout, set `rest: 5m`"),
         ("{every: 2h, rest: 5m}", ": `rest` (the delay after a rollout) requires `after: rollout`"),
     ],
-    "monkeys[2].schedule": [("{after: rollout}", ".after: rollouts are supported only on Kubernetes, not aws")],
+    "monkeys[2].schedule": [("{after: rollout}", ".after: running after a rollout is supported only on Kubernetes, not on aws")],
     "monkeys[0].select": [
         ("{labels: 'a in (b'}", ".labels: unable to parse"),
         ("{names: [shop/web]}", ".names[0]: 'shop/web' matches nothing; use only the name"),
@@ -281,7 +281,7 @@ MISTAKES = {
         ),
     ],
     "monkeys[2].judge": [
-        (CLOUD_JUDGE.replace("$members", "i-1") + "every: 1m}", ".metrics[0].dimensions: one dimension must have the value $members"),
+        (CLOUD_JUDGE.replace("$members", "i-1") + "every: 1m}", ".metrics[0].dimensions: one dimension's value must contain $members"),
         (CLOUD_JUDGE + "every: 90s}", ".every: must be a whole number of minutes for CloudWatch"),
         (CLOUD_JUDGE + "control: [web]}", ".every: a fault lasting 300 s yields too few samples"),
     ],

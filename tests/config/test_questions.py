@@ -40,7 +40,7 @@ QUESTIONS = [
     "blackout: ical old.ics has no events in the next year",
     "4 timezone: EST is UTC-0500 all year",
     (
-        "10 safety.blackouts[1].weekdays: no blackout covers Monday before 09:00: "
+        "10 safety.blackouts[1].weekdays: Monday has no blackout from midnight to 09:00, because "
         "an overnight blackout belongs to the day it starts on, and Sunday is not in `weekdays`; add sun"
     ),
     "11 safety.blackouts[2].dates: 2025-12-20..2026-01-06 is in the past",
@@ -49,7 +49,7 @@ QUESTIONS = [
     "7 safety.budget.max_percent: 5% of the largest workload",
     "16 monkeys[1].select: typo matches no targets",
     "17 monkeys[2].with: the monkey's `mode` setting selects 0 of",
-    "3 platforms.kubernetes.namespaces: when granted in all namespaces, the permissions for scale-down are equivalent to cluster-admin",
+    "3 platforms.kubernetes.namespaces: the permissions required by scale-down are equivalent to cluster-admin when granted in all namespaces",
     "6 safety.protected: namespace payments does not exist",
 ]
 
@@ -84,7 +84,7 @@ def test_holidays_of_parts_of_a_country_are_a_question_until_a_part_or_none_is_n
     assert question.endswith("; set a region, as in {country: GB, subdivision: ENG}, or set `subdivision: none`")
     (question,) = asked(tmp_path, "{budget: {holidays: GB}}")
     assert "safety.budget.holidays: " in question
-    assert "These regional holidays count as working days: 2026-03-17" in question
+    assert "These regional holidays are treated as working days: 2026-03-17" in question
     for fine in ("GB-ENG", "GB-none", "GB-None", "{country: GB, subdivision: none}", "FR-none", "NL"):
         assert asked(tmp_path, f"{{blackouts: [{{holidays: {fine}}}], budget: {{holidays: {fine}}}}}") == []
 

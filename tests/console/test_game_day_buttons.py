@@ -116,7 +116,7 @@ def test_after_a_halt_the_day_goes_on_where_it_stood(shop: Shop) -> None:
         press(visitor, "Start")
         until("the cordon", shop.cordoned)
         run_simian("halt", "--reason", "an incident", cwd=shop.folder)
-        page = page_with(visitor, "Lift the halt")
+        page = page_with(visitor, "to lift the halt")
         assert "an incident" in page.text
         assert "Retry step 2" not in page.buttons
         assert shop.cordoned() == []
@@ -133,12 +133,12 @@ def test_a_console_that_may_not_start_pauses_and_stops_the_day_of_a_terminal(sho
         press(visitor, "Pause before step 2")
         page = page_with(visitor, "Waiting for confirmation")
         assert [button for button in page.buttons if "step" in button or "Start" in button] == []
-        for missing in ("“Continue with step 2”, “Skip step 2”, “Repeat step 1”", "“Start”"):
-            assert f"{missing} is unavailable: this console can only view and stop" in page.text
+        for missing in ("“Continue with step 2”, “Skip step 2”, “Repeat step 1” are", "“Start” is"):
+            assert f"{missing} unavailable: this console only lets you view and stop faults" in page.text
         (day,) = days(shop)
         for path in (*(f"order?day={day.id}&order={order}" for order in ("go-on", "skip", "repeat")), "start"):
             refusal = visitor.post(f"{PAGE}/{path}", file=str(file), digest=day.digest)
-            assert (refusal.status, "can only view and stop" in refusal.text) == (403, True)
+            assert (refusal.status, "only lets you view and stop faults" in refusal.text) == (403, True)
         press(visitor, "Stop this game day")
         page_with(visitor, "Read the report")
     assert [order.order for order in days(shop)[0].orders] == ["pause", "stop"]

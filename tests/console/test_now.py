@@ -41,7 +41,9 @@ def headline(page):
 
 def test_it_is_green_and_says_on_what_that_rests(visitor: Visitor) -> None:
     page = visitor.get()
-    assert f"{GREEN} This is based on the ledger and the watchdog's records. No agent uses this ledger." in page.text
+    assert (
+        f"{GREEN} This is based on the ledger and the watchdog's records. No agent is using this ledger." in page.text
+    )
     assert list(page.buttons) == ["Stop everything"]
 
 
@@ -123,7 +125,11 @@ def test_stop_everything_halts_and_shows_what_was_read_back(shop: Shop, visitor:
             assert "No watchdog is running either" in visitor.get().text
         answer = visitor.post("/halt", reason="incident 7").text
         assert "Halted: new faults are blocked. Stopped 1 fault in the fleet." in answer
-        assert (PROOF in answer, "No agent uses this ledger" in answer, shop.cordoned()) == (True, not has_agent, [])
+        assert (PROOF in answer, "No agent is using this ledger" in answer, shop.cordoned()) == (
+            True,
+            not has_agent,
+            [],
+        )
         assert "The fleet is halted: incident 7 By Ada (console)" in visitor.get().text
 
 
@@ -133,7 +139,7 @@ def test_a_stop_that_the_leader_does_not_hear_is_not_green(
     monkeypatch.setattr(revert_action, "LAST_REVERTS", 0.2)
     with shop.app():  # it leads, and neither writes into this ledger nor answers
         answer = visitor.post("/halt").text
-    assert answer.startswith("? Halted in this ledger only")
+    assert answer.startswith("? The halt applies only to agents that use this ledger")
     assert (
         "Unknown: cannot confirm that all faults in the fleet were reverted. Unconfirmed: the agent did not respond"
         in answer
@@ -151,7 +157,7 @@ def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
             assert f"✗ Not reverted yet: 1 fault in run {run}." in visitor.post(f"/revert?run={run}").text
             until("it to be stuck", lambda: events(app, Phase.STUCK), 60, 0.05)
             page = visitor.get().text
-            assert f"{RED} node-cordon on node-a, with repeated revert failures." in page
+            assert f"{RED} node-cordon on node-a, still active after repeated revert attempts." in page
             assert "Needs attention A fault cannot be reverted: Forbidden" in page
 
             assert run_simian("revert", run, "--force", "--reason", "by hand", cwd=shop.folder).returncode == 0

@@ -68,7 +68,7 @@ def test_the_command_opens_the_browser_and_follows_its_configuration(shop: Shop)
     with running(shop, log, "console", "--port", "0", BROWSER=str(browser)) as visitor:
         assert visitor.post("/resume", reason="why not").status == 403
         shop.configure(CORDON_NODES, more="console: {start: true}")
-        restarted = f"{visitor.url}/ (you can view, stop and start"
+        restarted = f"{visitor.url}/ (you can view, start and stop"
         until("it to begin anew", lambda: restarted in " ".join(log.read_text().split()), BUSY)
         assert "There was no halt to lift" in visitor.post("/resume", reason="why not").text
         assert opened.read_text() == f"{visitor.url}/\n"

@@ -110,7 +110,7 @@ def test_the_watchdog_may_have_reverted_a_fault_at_any_time_until_the_ledger_hea
     ("target", "later", "time", "doubt"),
     [
         (WEB, [(Phase.UNKNOWN, {})], "1h", "the ledger records the attempt but not its outcome"),
-        (WEB, [INJECTED, REVERTED, (Phase.JUDGED, {"outcome": "bad"})], "", "not known to have recovered"),
+        (WEB, [INJECTED, REVERTED, (Phase.JUDGED, {"outcome": "bad"})], "", "no recovery has been recorded since"),
         (
             Target("aws", "instance", "i-1", "i-1", "1/eu", "", None, {}),
             [INJECTED, REVERTED],

@@ -37,7 +37,7 @@ def test_a_missing_selector_matches_nothing_and_a_wrong_one_is_refused_with_its_
     assert not any(map(compile_selector(None), LABELS.values()))
     wrong: list[tuple[Any, str]] = [
         ("app=web", "'app=web' is not a valid label selector"),
-        ({"matchLabels": ["a"]}, r"matchLabels: \['a'\] is not a mapping of labels"),
+        ({"matchLabels": ["a"]}, r"matchLabels: \['a'\] is not a mapping of label keys to values"),
         ({"matchExpressions": {"key": "a"}}, "is not a list"),
         ({"matchExpressions": [{"operator": "In"}]}, "has no key"),
         ({"matchExpressions": [{"key": "a", "operator": "In", "values": "x"}]}, "'x' is not a list of values"),

@@ -57,7 +57,7 @@ def test_every_built_in_plug_in_can_be_used_and_a_fault_says_how_it_ends() -> No
     for plugin in installed("fault").values():
         if plugin.origin.startswith("simian-army "):
             alone = getattr(plugin.make, "without_agent", "")
-            assert alone and ("momentary" in alone) is not plugin.undo_info()["reversible"], plugin.name
+            assert alone and ("nothing to revert" in alone) is not plugin.undo_info()["reversible"], plugin.name
     for reversible, alone in ((True, plugins.UNKNOWN_END), (False, plugins.NOTHING_TO_REVERT)):
         theirs = Plugin("fault", "mine", "theirs", type("Mine", (), {"reversible": reversible}))
         assert theirs.undo_info()["alone"] == alone

@@ -22,6 +22,7 @@ from tests.safety.scenes import pod, scene
 
 PAGE = (Path(__file__).parents[2] / "docs" / "concepts/scheduling.md").read_text()
 TEXT = PAGE[PAGE.index("## Blackouts") : PAGE.index("## The plan")]
+REFERENCE = (Path(__file__).parents[2] / "docs" / "reference/configuration.md").read_text()
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", TEXT, re.DOTALL)
 HOUSE = """\
 fleet: shop
@@ -82,8 +83,8 @@ def test_a_tenant_chooses_as_told(tmp_path: Path) -> None:
 def test_the_limits_are_those_of_the_code() -> None:
     limits = [REFRESH["url"], STALE["url"], REFRESH["file"], STALE["file"]]
     assert [limit.seconds for limit in limits] == [600, 3600, 2, 60]
-    assert "(default: 10m for URLs, 2s for files)" in TEXT
-    assert "(default: 1h for URLs, 1m for files)" in TEXT
+    assert "Defaults to 10m for a URL and 2s for a file" in REFERENCE
+    assert "Defaults to three times `refresh`, with a minimum of 1h for a URL and 1m for a file" in REFERENCE
     assert f"limited to {feed.ANSWER_TIMEOUT:g} s and {feed.LIMIT >> 20} MiB" in TEXT
     assert f"{FIRES:,} runs" in PAGE
     assert f"selected {READS:,} targets" in PAGE

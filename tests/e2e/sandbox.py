@@ -73,7 +73,7 @@ def started(command: str, folder: Path) -> Iterator[Sandbox]:
     ):
         try:
             sandbox = Sandbox(process, folder, env)
-            until("the sandbox", lambda: "Ctrl-C here" in sandbox.output or process.poll() is not None, 120)
+            until("the sandbox", lambda: "Ctrl-C in this terminal" in sandbox.output or process.poll() is not None, 120)
             assert process.poll() is None, sandbox.output
             yield sandbox
         finally:

@@ -41,7 +41,7 @@ def advice(denial: Verdict) -> str:
     [
         (
             Health(True, 1, 1, "1 of 1 are ready", up=frozenset({pod().id})),
-            "has only one pod, so any fault causes an outage: scale it to at least 2",
+            "has only one pod, so any fault causes an outage: scale the workload to at least 2",
         ),
         (replace(HEALTHY, wanted=4), "until all replicas are ready"),
         (replace(HEALTHY, moving="1 of 3 updated"), "until the rollout is complete"),

@@ -142,7 +142,10 @@ def test_a_fault_that_lost_its_consent_is_reverted_and_consent_may_be_unknown_fo
     assert "a guard broke" in end_reason(setup)
     setup = HolderSetup(objection=platform_is_away)
     hold_for(setup, MAX_UNCHECKED + 1)
-    assert end_reason(setup) == "could not confirm the target's opt-in within 30 s: no answer from the platform"
+    assert (
+        end_reason(setup)
+        == "could not confirm within 30 s that the target is still opted in: no answer from the platform"
+    )
     sometimes = HolderSetup()
     sometimes.objection = lambda held: NO_REASON if sometimes.clock.ticks % 30 < 3 else platform_is_away(held)
     hold_for(sometimes, 200)
@@ -159,7 +162,7 @@ def test_a_check_that_never_answers_counts_as_unknown(monkeypatch: pytest.Monkey
     setup = HolderSetup()
     hold_for(setup, MAX_UNCHECKED + 1)
     assert len(hanging) == 1
-    assert end_reason(setup) == "could not confirm the target's opt-in within 30 s: no response yet"
+    assert end_reason(setup) == "could not confirm within 30 s that the target is still opted in: no response yet"
 
 
 def test_an_end_ordered_during_a_check_of_the_consent_is_not_lost() -> None:

@@ -69,10 +69,13 @@ INTERNET = {"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}], "ports": [{"port": 443}]
 @pytest.mark.parametrize(
     ("policies", "problem"),
     [
-        ([policy("closed", {}, ingress=[])], "closed prevents clients from calling the proxy pods: allow ingress"),
+        (
+            [policy("closed", {}, ingress=[])],
+            "closed prevents clients from connecting to the proxy pods: allow ingress",
+        ),
         (
             [policy("out", {"matchLabels": {"app": "a"}}, egress=[INTERNET])],
-            "out lets clients call the external host but not the",
+            "out allows egress from clients to the external host, but not to the",
         ),
     ],
 )
@@ -122,7 +125,7 @@ def test_a_host_that_is_as_fast_as_before_is_no_effect() -> None:
 @pytest.mark.parametrize(
     ("port", "why"),
     [
-        (3306, "the probe is skipped, because MySQL may block clients that connect without logging in"),
+        (3306, "the probe is skipped because MySQL may block clients that connect without logging in"),
         (9999, "the protocol of port 9999 is unknown; specify a protocol in the `probe` parameter"),
         (6379, "the host did not respond to the probe; set `probe` to the host's protocol"),
     ],

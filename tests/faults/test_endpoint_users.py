@@ -81,11 +81,11 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (
         used_by(**{INGRESSES: [ingress(ingressClassName="azure-application-gateway")]}),
-        "^Ingress x routes to this Service: the load",
+        "^Ingress x sends traffic to this Service: the load",
     ),
     (
         used_by(**{HTTP_ROUTES: [http_route("alb.networking.azure.io/alb-controller")]}),
-        "^HTTPRoute x routes to this Service: the load",
+        "^HTTPRoute x sends traffic to this Service: the load",
     ),
     (annotated("service.beta.kubernetes.io/aws-load-balancer-type", "nlb-ip"), "type is nlb-ip: the load balancer"),
     (
@@ -182,7 +182,7 @@ def test_without_a_permission_a_service_is_accepted_with_a_warning_that_names_it
     balancers, gateways = find_endpoint_users(port, port.obj).warnings
     assert balancers == (
         "cannot determine whether a load balancer targets the Service's pods directly: this account is not allowed to "
-        f"list targetgroupbindings.elbv2.k8s.aws in namespace shop; `{simian('rbac')}` prints the required "
+        f"list targetgroupbindings.elbv2.k8s.aws in namespace shop; run `{simian('rbac')}` to see the required "
         "permissions"
     )
     assert "cannot determine whether a gateway uses sticky sessions" in gateways
@@ -226,13 +226,13 @@ def monitor(namespace: str = "shop", **spec: Any) -> Json:
     [
         (
             [monitor(selector={"matchLabels": {"team": "a"}})],
-            "through this Service (ServiceMonitor shop/all), so it cannot scrape",
+            "through this Service (using ServiceMonitor shop/all), so it cannot scrape",
         ),
-        ([monitor("monitoring", namespaceSelector={"any": True})], "(ServiceMonitor monitoring/all)"),
+        ([monitor("monitoring", namespaceSelector={"any": True})], "(using ServiceMonitor monitoring/all)"),
         ([monitor("monitoring", namespaceSelector={"matchNames": ["shop"]}, selector={})], "monitoring/all"),
         ([monitor("monitoring")], ""),
         ([monitor(selector={"matchLabels": {"team": "b"}})], ""),
-        (DENIED, "is not allowed to list servicemonitors.monitoring.coreos.com at the cluster scope; `simian rbac"),
+        (DENIED, "is not allowed to list servicemonitors.monitoring.coreos.com at the cluster scope; run `simian rbac"),
         (PlatformError("api: 503 down"), "during the fault: api: 503 down"),
     ],
 )

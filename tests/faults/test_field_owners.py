@@ -54,8 +54,9 @@ def test_an_object_is_left_alone_if_the_field_is_not_ours_and_tried_ten_times_if
     assert port.acts == []
     port = deployment(entry(OURS, "replicas"))
     port.before_patch = [lambda: port.obj["metadata"]["managedFields"].append(entry(HELM, "paused"))] * 10
-    assert "could not restore the field managers of spec.replicas after 10 conflicts" in restore_owners(
-        port, port.target(), PATH, [HELM]
+    assert (
+        "could not restore the field managers of spec.replicas: all 10 attempts failed with a conflict"
+        in restore_owners(port, port.target(), PATH, [HELM])
     )
 
 

@@ -186,7 +186,7 @@ def test_a_taint_that_somebody_changed_is_kept() -> None:
     port = node()
     kind, fault, mark = port.inject("node-taint")
     port.obj["spec"]["taints"][0]["value"] = "changed"
-    assert "another user or controller removed or changed" in kind.revert(fault, mark).detail
+    assert "another user or controller had already changed or removed" in kind.revert(fault, mark).detail
     assert port.obj["spec"]["taints"] == [{**TAINT, "value": "changed"}]
 
 
@@ -206,7 +206,10 @@ def test_no_execute_takes_effect_once_all_pods_that_do_not_tolerate_it_have_left
     assert result.detail == "tainted, marked; 0 of 2 pods evicted, 2 remaining: 2 of shop/Deployment/web"
     port.pods = [replace(cart, facts={**cart.facts, "terminating": True}), logs]
     result = kind.observe(fault)
-    assert (result.holds, result.detail) == (True, "tainted, marked; 2 of 3 pods evicted, 1 tolerating the taint")
+    assert (result.holds, result.detail) == (
+        True,
+        "tainted, marked; 2 of 3 pods evicted, 1 exempt because of a matching toleration",
+    )
 
     finished = tolerant_pod("finished", phase="Succeeded")
     kind, fault, _ = node(finished, tolerant_pod("new")).inject("node-taint", NO_EXECUTE, [finished])

@@ -114,7 +114,10 @@ def test_container_kill_takes_effect_once_its_container_has_restarted() -> None:
     assert kind.observe(fault).under_way
     port.set_status("side", restartCount=3)
     result = kind.observe(fault)
-    assert (result.holds, result.detail) == (True, "side has restarted 3 times (2 before the fault)")
+    assert (result.holds, result.detail) == (
+        True,
+        "side has restarted 3 times in total (the restart count was 2 before the fault)",
+    )
 
 
 def test_the_exit_code_tells_whether_the_signal_was_sent() -> None:

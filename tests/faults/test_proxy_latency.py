@@ -84,9 +84,9 @@ def test_a_revert_removes_our_toxic_and_names_what_others_did_meanwhile() -> Non
     detail = kind.revert(FAULT, MARK).detail
     assert [toxic["name"] for toxic in port.toxics] == ["new"]
     for part in (
-        "kept the toxics that another client added: new",
+        "toxics added by another client were left in place: new",
         "removed by another client: theirs",
-        "and was left disabled",
+        "and the revert did not re-enable it",
     ):
         assert part in detail
     port.proxy = None

@@ -126,11 +126,11 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
             r"db.other is not an allowed host; add it to platforms.kubernetes.proxy_pods.hosts: \[db.other\]",
         ),
         (service(), {}, r"does not list any ports; .* spec.ports, .*`ports: \[443\]`"),
-        (service(ports=[{"port": 53, "protocol": "UDP"}]), {}, "port 53 is UDP, but proxy pods support only TCP"),
+        (service(ports=[{"port": 53, "protocol": "UDP"}]), {}, "port 53 uses UDP, but proxy pods support only TCP"),
         (service(), {"ports": [8474]}, "port 8474 is reserved"),
     ],
     "job-suspend": [
-        (job(("Complete",)), {}, r"has ended \(Complete\)"),
+        (job(("Complete",)), {}, r"has already finished \(Complete\)"),
         (job(suspend=True), {}, "already suspended"),
     ],
     "route-fault": [
@@ -184,7 +184,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         ),
     ],
     "scale-down": [
-        (workload(), {"to": "100%"}, "nothing to scale down"),
+        (workload(), {"to": "100%"}, "already at or below the requested replica count"),
         (workload(), {"to": -1}, "is not a valid amount"),
         (workload(), {"to": True}, "to is True; use a whole number or string"),
         (
@@ -205,7 +205,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "pod-delete": [(pod(), {"grace": grace}, "whole number of seconds") for grace in (-1, "3", True)],
     "pod-failure": [
         (pod(), {"container": "other"}, "has no container named other; available: app"),
-        (pod(), {"image": "app:1"}, "already has the image app:1"),
+        (pod(), {"image": "app:1"}, "already uses the image app:1"),
         (pod(), {"image": " "}, "image ' ' must not be empty"),
         (pod(LEAVING), {}, "already being deleted"),
         (pod({"annotations": {"kubernetes.io/config.mirror": "x"}}), {}, "in its manifest file on the node"),

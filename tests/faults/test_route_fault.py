@@ -45,7 +45,11 @@ def test_faults_are_removed_wherever_somebody_moved_them_to() -> None:
 @pytest.mark.parametrize(
     ("condition", "holds", "detail"),
     [
-        ({"status": "True", "observedGeneration": 2}, True, "Accepted is True; no requests were measured"),
+        (
+            {"status": "True", "observedGeneration": 2},
+            True,
+            "Accepted is True; the effect on requests was not measured",
+        ),
         ({"status": "False", "observedGeneration": "2"}, False, "Accepted is False"),
         ({"status": "True", "observedGeneration": 1}, False, "does not reflect the change yet"),
     ],

@@ -48,7 +48,7 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     (service(type="ExternalName", selector=None), "spec.type is ExternalName: .*; use the dependency-latency fault"),
     (service(clusterIP="None"), "spec.clusterIP is None: the Service is headless"),
     (service(selector=None), "spec.selector is not set"),
-    (service(ports=[{"port": 53, "protocol": "UDP"}]), "port 53 is UDP"),
+    (service(ports=[{"port": 53, "protocol": "UDP"}]), "port 53 uses UDP"),
     (service(sessionAffinity="ClientIP"), "spec.sessionAffinity is ClientIP: .* set this field to None"),
     (service(externalTrafficPolicy="Local"), "spec.externalTrafficPolicy is Local: .* set this field to Cluster"),
     (service(internalTrafficPolicy="Local"), "spec.internalTrafficPolicy is Local"),
@@ -87,15 +87,18 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     (with_pods(pod(), pod(port=9090)), "port 80 has targetPort http, .* 8080 and 9090"),
     (service(ports=[{"port": 80, "targetPort": "web"}]), "port 80 has targetPort web, which is not defined"),
     (service(ports=[{"port": 80, "targetPort": 8474}]), "port 80 maps to 8474, which the proxy pods reserve"),
-    (with_policies(DENY_ALL), "NetworkPolicy deny prevents proxy pods from calling the Service's pods"),
+    (with_policies(DENY_ALL), "NetworkPolicy deny blocks traffic from the proxy pods to the Service's pods"),
     (
         with_policies(policy("https", {}, ingress=[{"ports": [{"port": 443, "endPort": 8079}]}])),
-        "https prevents proxy pods",
+        "https blocks traffic from the proxy pods",
     ),
-    (with_policies(policy("net", {}, ingress=[{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}])), "net prevents proxy"),
+    (
+        with_policies(policy("net", {}, ingress=[{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}])),
+        "net blocks traffic from the proxy",
+    ),
     (
         with_policies(policy("web", {}, egress=[{"to": [{"ipBlock": {"cidr": "0.0.0.0/0"}}]}])),
-        r"behind the Service \(some network plugins, such as Cilium, never apply ipBlock rules to pods\): allow that",
+        r"behind the Service \(some network plugins, such as Cilium, never apply ipBlock rules to pods\): allow this",
     ),
     (
         with_policies(policy("front", WEB, ingress=[{}])),
@@ -106,11 +109,11 @@ REFUSED: Sequence[tuple[FakePort, str]] = [
     ),
     (
         with_policies(policy("out", {}, egress=[{"ports": [{"port": 53}]}])),
-        "out prevents proxy pods from calling pods",
+        "out prevents proxy pods from connecting to the pods",
     ),
     (
         with_policies(policy("proxies", labels(**PROXIES), ingress=[{"from": [{"podSelector": SHOP}]}])),
-        "NetworkPolicy proxies prevents proxy pods from calling each other",
+        "NetworkPolicy proxies prevents proxy pods from connecting to each other",
     ),
     (
         with_policies(policy("client", SHOP, egress=[{"to": [{"podSelector": WEB}]}])),

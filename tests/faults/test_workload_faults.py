@@ -103,7 +103,7 @@ def test_a_mark_that_a_refused_fault_left_for_a_moment_may_have_been_copied() ->
         kind.inject(fault, mark)
     assert port.nearby["replicaset"][0]["metadata"]["annotations"] == {"kept": "yes"}
     port.obj["metadata"]["generation"] = 2
-    with pytest.raises(Unknown, match="may copy the annotation"):
+    with pytest.raises(Unknown, match="so that the annotation is not copied"):
         kind.inject(fault, mark)
 
 

@@ -172,7 +172,7 @@ def test_groups_that_differ_already_get_no_fault() -> None:
 @pytest.mark.parametrize(
     ("unit", "types", "message"),
     [
-        (1, [], "latency looks like a counter"),
+        (1, [], "latency looks like a cumulative counter"),
         (1e-3, [{"type": "counter"}], "latency reads the counter latency_seconds, which resets to 0"),
     ],
 )

@@ -70,9 +70,14 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
             [0.001] * 60,
             [0] * 60,
             FAIL,
-            "cannot compute a percentage change, because only the control group reports 0 in 60 of 60 samples",
+            "cannot compute a percentage change, because in 60 of 60 samples the control group reports 0 but the affected group does not",
         ),
-        ([0.006] * 60, [0, 0.002, 0.003] * 20, FAIL, "only the control group reports 0 in 20 of 60 samples"),
+        (
+            [0.006] * 60,
+            [0, 0.002, 0.003] * 20,
+            FAIL,
+            "in 20 of 60 samples the control group reports 0 but the affected group does not",
+        ),
         ([-1] * 60, [1] * 60, UNCLEAR, "a percentage change, because values are negative in 60 of 60 samples"),
         ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: found 5, but need 7"),
         (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, ", because consecutive samples are correlated and are combined"),
@@ -150,7 +155,7 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
     total = list(range(1000, 1600, 10))
     new = write(tmp_path / "new.csv", [*total[:30], *range(5, 305, 10)])
     done = run_simian("judge", new, write(tmp_path / "old.csv", total), cwd=tmp_path)
-    assert (done.returncode, "latency looks like a counter" in done.stderr) == (USAGE, True)
+    assert (done.returncode, "latency looks like a cumulative counter" in done.stderr) == (USAGE, True)
     memory = write(tmp_path / "memory.csv", [value / 1e6 for value in total])
     assert run_simian("judge", memory, memory, cwd=tmp_path).returncode == PASS, "as the message says"
 
@@ -164,8 +169,12 @@ def test_a_counter_is_refused_even_if_a_restart_made_it_look_good(tmp_path: Path
         ("1,2\n3,4", "", "new.csv:1: invalid header"),
         ("time,latncy\n1,2", "", "no metric in common: latncy and latency"),
         ('{"latency": 1}', "", "new.csv must contain a list of samples"),
-        ("time,latency\n1,2", "--allow latncy=5%", "there is no metric 'latncy'; did you mean latency?"),
-        ("time,latency\n1,2", "--allow little", "'little' is not a valid threshold: use 10% for an increase"),
+        ("time,latency\n1,2", "--allow latncy=5%", "unknown metric 'latncy'; did you mean latency?"),
+        (
+            "time,latency\n1,2",
+            "--allow little",
+            "'little' is not a valid threshold: use a value such as 10% (allowed increase)",
+        ),
         ("time,latency\n1,2", "--fatal 0.5", "'0.5' is not a valid factor"),
         ("time,latency\n1,2", "--missing nothing", "'nothing' is not a number: use a value such as 0"),
         ("time,latency\n1,2", "--query {$members} --prometheus http://127.0.0.1 --header token", "NAME: VALUE"),

@@ -161,4 +161,7 @@ def test_who_compares_a_release_that_is_too_young_is_told_so(tmp_path: Path) -> 
     done = run_simian("judge", "new.csv", "old.csv", cwd=tmp_path)
     told = " ".join(done.stderr.split())
     assert done.returncode == UNCLEAR
-    assert "before the last 15 samples. If the release was not running yet, compare a shorter period" in told
+    assert (
+        "covers only the last 15 samples. If that release started partway through the period, compare a shorter period"
+        in told
+    )

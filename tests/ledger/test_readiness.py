@@ -88,7 +88,7 @@ def test_a_rollout_that_did_harm_waits_for_its_analysis(ledger: SqlLedger) -> No
     readiness = ask(ledger, "shop/web")
     (wait,) = readiness.waits
     assert (readiness.exit_code, wait.state, wait.run, wait.kind) == (3, "failed", "r1", "rollout")
-    for fact in ("run r1", "rollout on deployment shop/web", "2026-11-23 12:00:00 UTC", "analysis", "it broke"):
+    for fact in ("run r1", "rollout on deployment shop/web", "2026-11-23 12:00:00 UTC", "simian analyse", "it broke"):
         assert fact in str(readiness)
 
 

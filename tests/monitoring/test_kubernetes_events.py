@@ -52,7 +52,10 @@ def test_a_fault_that_cannot_be_reverted_is_a_warning() -> None:
     events = run_on(node(), (Phase.STUCK, {"detail": "the server refuses it"}))
     stuck = list(events_of_run("shop-eu", events, events[-1:]))
     assert [(event.reason, event.is_warning) for event in stuck] == [("FaultStuck", True)]
-    assert "(node-cordon on node n1) could not be reverted yet: the server refuses it" in stuck[0].message
+    assert (
+        "has not yet been able to revert a fault that it injected (node-cordon on node n1): the server refuses it"
+        in stuck[0].message
+    )
 
 
 def test_the_command_is_whole_however_long_the_rest_is() -> None:

@@ -71,10 +71,10 @@ def test_the_fault_of_a_target_depends_on_the_seed_alone(seed: int, selected: li
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ({"fault": ""}, "fault: '' is not the name of a fault kind"),
+        ({"fault": ""}, "fault: '' is not a valid fault name"),
         ({"params": [1]}, "params: [1] is not a mapping"),
         ({"faults": []}, "faults: must be a non-empty list of {fault: NAME, weight: N, params: {...}}, not []"),
-        ({"faults": [DELETE, {}]}, "faults[1].fault: None is not the name of a fault kind"),
+        ({"faults": [DELETE, {}]}, "faults[1].fault: None is not a valid fault name"),
         (
             {"faults": [{"fault": "exec", "wieght": 2}]},
             "faults[0]: unknown key 'wieght' (valid keys: fault, weight, params); did you mean weight?",

@@ -148,5 +148,5 @@ def test_the_function_in_the_documentation_is_a_rule_and_one_that_raises_is_name
     monkeypatch.setattr(custom_rules, "installed", lambda _kind: rules)
     container = {"name": "app", "image": "web:latest"}
     manifest = {"spec": {"template": {"spec": {"containers": [container]}}}}
-    assert broken(ConformityMonkey(), manifest) == {"image-tags": "these use the tag latest: app; write a version"}
+    assert broken(ConformityMonkey(), manifest) == {"image-tags": "these use the latest tag: app; pin a version"}
     assert broken(ConformityMonkey())["image-tags"].startswith("the rule raised KeyError: 'template'")

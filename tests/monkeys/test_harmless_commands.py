@@ -35,7 +35,7 @@ def change(finding: Finding) -> Any:
 def test_nothing_that_may_have_to_be_alone_gets_a_second_pod(kind: str) -> None:
     finding = find("replicas", kind, replicas=1, autoscalers=[])
     assert finding.remedy == ""
-    assert "set spec.replicas: 2 or more if it supports multiple replicas" in finding.detail
+    assert "set spec.replicas: 2 or more. If the workload cannot run multiple replicas" in finding.detail
     assert (
         "from this rule with the annotation simian-army/exempt.replicas: 'REASON, until YYYY-MM-DD'" in finding.detail
     )

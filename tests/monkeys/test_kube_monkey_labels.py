@@ -75,10 +75,13 @@ def test_labels_of_the_workload_come_before_those_of_its_pods() -> None:
         (ENROLLED, "neither the pod nor its workload has the label kube-monkey/mtbf"),
         (labels("0"), "kube-monkey/mtbf=0 on Deployment web is not a valid duration"),
         (labels("\u0661"), "is not a valid duration"),
-        (labels("1", "all"), "kube-monkey/kill-mode=all on Deployment web is not one of fixed, "),
+        (
+            labels("1", "all"),
+            "kube-monkey/kill-mode=all on Deployment web is invalid: the value must be one of fixed, ",
+        ),
         (labels("1", "fixed"), "kube-monkey/kill-mode=fixed requires the label kube-monkey/kill-value"),
         (labels("1", "fixed", "0"), "kube-monkey/kill-value=0 on Deployment web"),
-        (labels("1", "fixed-percent", "101"), "is not an integer from 1 to 100"),
+        (labels("1", "fixed-percent", "101"), "is invalid: mode fixed-percent requires an integer from 1 to 100"),
         ({**labels(), "kube-monkey/identifier": "cart"}, "is cart on Deployment web and web on ReplicaSet web-1"),
     ],
 )

@@ -241,7 +241,7 @@ def test_gitlab_gets_the_report_of_a_fault(folder: Path) -> None:
     assert 'tests="1" failures="0" errors="0" skipped="0"' in (folder / reports("chaos")["junit"]).read_text()
     assert gitlab(job("chaos"), folder, "after_script", **KEY).log == ""
     (folder / reports("chaos")["junit"]).unlink()  # as if the job had been cancelled
-    assert "all faults are reverted" in gitlab(job("chaos"), folder, "after_script", **KEY).log
+    assert "all faults have been reverted" in gitlab(job("chaos"), folder, "after_script", **KEY).log
 
 
 def test_gitlab_templates_do_not_override_top_level_variables() -> None:

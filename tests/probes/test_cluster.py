@@ -25,7 +25,7 @@ class FakeNodes:
 @pytest.mark.parametrize(
     ("conditions", "fine", "expected"),
     [
-        ({"Ready": "True", "MemoryPressure": "False"}, True, "node n1: Ready, no pressure"),
+        ({"Ready": "True", "MemoryPressure": "False"}, True, "node n1: Ready, with no resource pressure"),
         ({"Ready": "False"}, False, "node n1: Ready is False"),
         ({"Ready": "True", "PIDPressure": "Unknown"}, False, "node n1: PIDPressure is Unknown"),
         ({"MemoryPressure": "False"}, False, "node n1: the Ready condition is missing"),

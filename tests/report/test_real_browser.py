@@ -107,7 +107,7 @@ def test_a_screen_reader_says_what_the_charts_show(browser: Browser, file: Path)
     for words in (
         "pod-failure on pod shop/web-1, 12:00:00 to 12:01:00",
         f"health page shop over time: {bad}",
-        "latency over time, for affected vs. unaffected pods or instances",
+        "latency over time: affected vs. unaffected pods or instances",
     ):
         assert any(words in name for name in names), words
 

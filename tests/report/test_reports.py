@@ -112,7 +112,7 @@ def test_a_report_answers_what_people_ask(ledger: SqlLedger, form: Format) -> No
     record_failed_run(recorder, "run")
     text = write(recorder.report("run"), form)
     questions = {
-        "what was asked": "pod-failure for 1 min on 1 of 2 eligible targets (3 found)",
+        "what was asked": "pod-failure for 1 min on 1 of 2 eligible targets (3 found in total)",
         "what happened": "pod-failure injected into pod shop/web-1; effect: its image is gone",
         "what proves the revert": "reverted (verified): its image is back",
         "who was spared": "pod shop/cart-1",

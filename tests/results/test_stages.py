@@ -56,10 +56,10 @@ def test_the_limit_of_a_run_says_why() -> None:
         "stage": 2,
         "of": 3,
         "limit": 5,
-        "why": "5% is allowed (moved up one stage after 3 passing runs; the last was run r2); "
+        "why": "5% is allowed (advanced one stage after 3 passing runs, most recently r2); "
         "the next stage requires 3 consecutive passing runs (1 so far)",
     }
-    assert str(limit).startswith("stage 2 of 3, at most 5 at a time: 5% is allowed")
+    assert str(limit).startswith("stage 2 of 3, concurrent targets limited to 5: 5% is allowed")
     assert (limit.cap(10), limit.cap(2)) == (5, 2)
     assert "moved back one stage after run r4 failed" in exposure(STAGES, results("....x"), 100).why
     assert (Exposure().as_json(), Exposure().cap(10)) == (None, 10), "without stages there is no limit"

@@ -41,7 +41,7 @@ def with_calendar(name: str) -> Target:
 
 def test_a_blackout_of_the_fleet_denies_everything_until_it_ends() -> None:
     assert denied(check(WEEKEND, NIGHT, at=NOON.replace(hour=18, minute=30)), final=True) == (
-        f"Wed 2026-03-04 18:30 Europe/Berlin is in the blackout [{NIGHT}], so faults are denied until Thu 2026-03-05 09:00"
+        f"Wed 2026-03-04 18:30 Europe/Berlin falls within the blackout [{NIGHT}], so faults are denied until Thu 2026-03-05 09:00"
     )
     assert allowed(check(WEEKEND, NIGHT)) == (
         f"Wed 2026-03-04 12:00 Europe/Berlin is outside all blackout windows: [{WEEKEND}] and [{NIGHT}]"
@@ -76,7 +76,7 @@ def test_a_window_may_be_for_some_monkeys_and_in_a_zone_of_its_own() -> None:
 
 def test_a_team_chooses_a_calendar_by_a_label() -> None:
     assert denied(check(target=with_calendar("freeze"))) == (
-        "Wed 2026-03-04 12:00 Europe/Berlin is in the blackout [calendar freeze (2026-03-01..2026-03-31)]"
+        "Wed 2026-03-04 12:00 Europe/Berlin falls within the blackout [calendar freeze (2026-03-01..2026-03-31)]"
         " chosen by Namespace shop, so faults are denied until Wed 2026-04-01 00:00"
     )
     assert denied(check(target=node(), reach=(pod("other"), with_calendar("freeze")))), "everything that it harms"

@@ -142,11 +142,12 @@ def test_of_a_workload_max_percent_counts_the_pods_that_stop() -> None:
         )
 
     five = Health(True, 5, 5, "")
-    assert f"2 of 5 pods in {WEB} may be stopped at a time (40%); this fault stops 2, and 0 other faults" in allowed(
-        restart(2, five)
+    assert (
+        f"2 of 5 pods in {WEB} may be stopped at a time (40%); this fault would stop 2, and 0 other faults"
+        in allowed(restart(2, five))
     )
-    assert "this fault stops 3, and 0 other faults are active" in denied(restart(3, five))
-    assert "this fault stops 5, and 0 other faults are active" in denied(restart(None, five))
+    assert "this fault would stop 3, and 0 other faults are active" in denied(restart(3, five))
+    assert "this fault would stop 5, and 0 other faults are active" in denied(restart(None, five))
     assert (
         allowed(restart(0, Health(True, 0, 0, "")))
         == f"not applicable: the desired number of pods in {WEB} is 0 (max_percent)"
@@ -165,14 +166,16 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
         return check(Limits(max_percent=percent), *recent, **more)
 
     verdict = drain(4, 5)
-    assert denied(verdict) == f"this fault stops 4 of 5 pods in {WEB}, but the 34% limit allows only 1 (max_percent)"
+    assert (
+        denied(verdict) == f"this fault would stop 4 of 5 pods in {WEB}, but the 34% limit allows only 1 (max_percent)"
+    )
     assert verdict.fix and verdict.fix.text == (
         f"spread the pods of {WEB} over more nodes or zones: only 1 may be stopped at a time"
     )
-    assert allowed(drain(3, 10)).endswith("; each affected group stays within the limit of 34% (max_percent)")
+    assert allowed(drain(3, 10)).endswith("; each affected group stays within the 34% limit (max_percent)")
     verdict = drain(3, 10, 34, open_fault("uid-web-9", WEB))
     assert denied(verdict) == (
-        f"this fault stops 3 of 10 pods in {WEB} while 1 other fault is active there, "
+        f"this fault would stop 3 of 10 pods in {WEB} while 1 other fault is active there, "
         "but the 34% limit allows only 3 (max_percent)"
     )
     assert verdict.fix and verdict.fix.change == "wait"
@@ -181,7 +184,7 @@ def test_max_percent_counts_the_pods_that_a_fault_on_their_node_stops() -> None:
     assert allowed(drain(1, 2)), "one of each workload may go"
     assert denied(drain(2, 2))
     assert allowed(drain(1, None))
-    assert "but the group's size is unknown" in denied(drain(2, None))
+    assert "but the budget cannot be checked because the group's size is unknown" in denied(drain(2, None))
     assert denied(drain(1, 20, 0))
     assert allowed(drain(5, 5, 100))
     assert allowed(drain(4, 5, most_unavailable=1))
@@ -193,7 +196,7 @@ def test_a_denial_names_five_of_the_groups_that_lose_too_many() -> None:
     pods = [pod(f"{group}-{number}", group=group) for group in groups for number in range(2)]
     health = {group: Health(True, 3, 3, "") for group in groups}
     reason = denied(check(Limits(max_percent=34), target=node(), blast_radius=pods, group_health=health))
-    assert reason.count("this fault stops 2 of 3 pods in shop/Deployment/w") == 5
+    assert reason.count("this fault would stop 2 of 3 pods in shop/Deployment/w") == 5
     assert reason.endswith("; and 2 more (max_percent)")
 
 

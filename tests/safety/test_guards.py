@@ -52,7 +52,7 @@ def test_nothing_in_a_protected_namespace_is_a_target() -> None:
     in_kube_public = scene(replace(pod(), scope="kube-public"))
     assert denied(guard(in_kube_public)) == "namespace kube-public is in safety.protected (kube-*)"
     assert denied(guard(scene(namespace("team-a")))) == "namespace team-a is in safety.protected (team-?)"
-    assert allowed(guard(scene(namespace("team-ab")))).endswith("is not in safety.protected (kube-*, team-?)")
+    assert allowed(guard(scene(namespace("team-ab")))).endswith("is not protected (safety.protected: kube-*, team-?)")
     for elsewhere in (node("kube-a"), instance()):
         assert allowed(guard(scene(elsewhere))).startswith("not applicable")
 
@@ -94,9 +94,9 @@ def test_a_fault_that_destroys_something_for_good_must_be_allowed_by_name() -> N
 
 def test_a_target_must_have_a_minimum_age() -> None:
     guard = MinAgeGuard(2 * HOUR)
-    assert denied(guard(scene())) == "the target is 1 h old, and safety.min_age is 2 h"
-    assert allowed(guard(scene(now=NOW + HOUR))) == "the target is 2 h old, and safety.min_age is 2 h"
-    assert denied(guard(scene(now=NOW - 2 * HOUR))) == "the target is 0 s old, and safety.min_age is 2 h"
+    assert denied(guard(scene())) == "the target is 1 h old; the minimum age (safety.min_age) is 2 h"
+    assert allowed(guard(scene(now=NOW + HOUR))) == "the target is 2 h old; the minimum age (safety.min_age) is 2 h"
+    assert denied(guard(scene(now=NOW - 2 * HOUR))) == "the target is 0 s old; the minimum age (safety.min_age) is 2 h"
     assert (
         denied(guard(scene(replace(pod(), created=None))))
         == "the target's age is unknown, so safety.min_age (2 h) cannot be checked"
@@ -248,7 +248,7 @@ def test_faults_are_injected_only_where_the_configuration_says() -> None:
     guard = IdentityGuard({"kubernetes": frozenset({"5f1c"}), "aws": frozenset({"123456789012"})})
     assert allowed(guard(scene(identity=CLUSTER, dry_run=False))).endswith("matches platforms.kubernetes.cluster_uid")
     for identity, reason in {
-        None: "cannot identify the connected kubernetes cluster",
+        None: "cannot determine which kubernetes cluster Simian Army is connected to",
         replace(CLUSTER, platform="aws"): "connected to aws, but the target is on kubernetes",
         replace(CLUSTER, id="9e2b"): f"the ID of {SERVER} is 9e2b, but platforms.kubernetes.cluster_uid is 5f1c",
     }.items():
@@ -336,7 +336,7 @@ def test_a_fault_that_could_not_be_reverted_denies_its_group_and_its_kind() -> N
     assert verdict.fix and verdict.fix.value == "simian revert run-uid-x --force --reason TEXT"
     assert denied(guard(scene(recent=[stuck(cart, "pod-evict")])))
     assert denied(guard(scene(recent=[stuck("", "")]))), "its kind and group are unknown"
-    assert "are of other kinds and on other workloads" in allowed(guard(scene(recent=[stuck(cart)])))
+    assert "no stuck faults involve this workload or this fault kind" in allowed(guard(scene(recent=[stuck(cart)])))
     assert (
         allowed(guard(scene(recent=[replace(stuck(), open=False)])))
         == "there are no stuck faults (faults that could not be reverted)"
@@ -371,7 +371,7 @@ def test_a_group_that_did_not_recover_is_denied_until_the_cause_is_recorded() ->
     )
     assert verdict.fix == Fix("command", value="simian analyse run-uid-x")
     assert guard(scene(recent=[attempt()])) is NOT_STOPPED
-    assert "all failed runs awaiting analysis (1 in total) are on other workloads" in allowed(
+    assert "the failed runs awaiting analysis (1 in total) targeted other workloads" in allowed(
         guard(scene(recent=[failed_run(cart)]))
     )
     assert denied(guard(scene(node(), recent=[failed_run()], blast_radius=(pod(),)))), "it harms that group"

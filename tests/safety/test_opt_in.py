@@ -59,7 +59,7 @@ def test_the_nearest_label_decides(target: Target, reason: str) -> None:
         (web({}, {}, {}), "no simian-army/chaos label on the pod, its Deployment or its Namespace"),
         (web(OFF, ON, ON), "simian-army/chaos=disabled on the pod itself"),
         (web({"simian-army/chaos": "Enabled"}, {}, {}), "simian-army/chaos=Enabled on the pod itself, which is neither"),
-        (web(DELETE, ON, ON), "simian-army/chaos.pod-delete=enabled on the pod itself limits the opt-in to specific faults"),
+        (web(DELETE, ON, ON), "simian-army/chaos.pod-delete=enabled on the pod itself opts in to specific faults only"),
         (web(ON, None, {}), "cannot check for simian-army/opt-out: the labels of Deployment web cannot be read"),
         (web(ON, {}, OPT_OUT), "simian-army/opt-out=true on Namespace shop"),
         (web(ON | {"simian-army/opt-out": "no"}, {}, {}), "simian-army/opt-out=no on the pod itself (any value other than"),
@@ -176,7 +176,7 @@ def cordon(*harmed: Target, protected: tuple[str, ...] = ()) -> Verdict:
 def test_everything_that_a_fault_harms_must_opt_in() -> None:
     assert allowed(cordon(pod("a", ON), pod("b", ON))) == "all other affected targets (2) have opted in"
     assert denied(cordon(pod("a", ON), pod("b", OFF))) == (
-        "the fault also affects 2 other targets, and 1 of them did not opt in, namely pod shop/b: simian-army/chaos=disabled on the pod itself"
+        "the fault also affects 2 other targets, 1 of which did not opt in, namely pod shop/b: simian-army/chaos=disabled on the pod itself"
     )
     assert allowed(cordon()) == "not applicable: the fault affects no other targets"
     unknown = BlastRadiusGuard()(scene(node(), "node-cordon", blast_radius=None))
@@ -253,7 +253,7 @@ def test_an_opt_in_of_its_own_is_needed_in_the_blast_radius_and_by_proxies() -> 
     guard = BlastRadiusGuard(own=OWN)
     assert NOT_ENOUGH in denied(guard(scene(node(), blast_radius=[web(ON, {}, {})])))
     assert allowed(guard(scene(node(), blast_radius=[web(EVICT, {}, {})])))
-    assert "shop-cart matches shop-*, but this fault requires its exact name" in denied(
+    assert "shop-cart matches the pattern shop-*, but this fault requires the target's exact name" in denied(
         OptInGuard({"toxiproxy": ("shop-*",)}, own=OWN)(scene(proxy()))
     )
     assert allowed(OptInGuard({"toxiproxy": ("shop-*", "shop-cart")}, own=OWN)(scene(proxy())))

@@ -150,7 +150,7 @@ def test_each_group_must_do_without_all_its_pods_on_a_node() -> None:
     room_for_one = health(4, 4, floors=(Floor("PDB", 1, "PDB: 1 allowed"),))
     assert (
         denied(drain("web-1", "web-2", group_health={WEB: room_for_one}))
-        == "PDB: 1 allowed; this fault stops 2 at the same time"
+        == "PDB: 1 allowed; this fault would stop 2 replicas at the same time"
     )
     stays = [pod(facts={"terminating": True}), pod(facts={"phase": "Failed"}), pod(group="")]
     assert allowed(drain(blast_radius=stays, group_health={})).startswith("every affected workload (0 in total)")

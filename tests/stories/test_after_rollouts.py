@@ -219,6 +219,6 @@ def test_no_command_promises_a_time_or_counts_other_workloads(shop: Shop, capsys
     check(config=shop.config)
     printed = capsys.readouterr().out
     assert "pods: runs are triggered by rollouts, so they cannot be predicted" in printed
-    assert "next run: after the next rollout of the target's workload" in printed
+    assert "next run: after the target's workload is rolled out again" in printed
     assert "can be targeted now" in printed, "1 % of all pods would be none"
     assert "`mode` setting selects 0 of" not in printed

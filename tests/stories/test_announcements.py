@@ -45,12 +45,12 @@ def test_owners_hear_of_a_fault_and_how_to_spare_their_workload_that_day(
         assert notice["title"] == f"(test) ANNOUNCED: pod-evict on deployment shop/web at {local:%a %Y-%m-%d %H:%M %Z}"
         assert "Owner: team-web" in notice["message"]
         command = f"kubectl --context here annotate deployment web -n shop {SPARE_ON}={local:%Y-%m-%d} --overwrite"
-        assert f"to exclude deployment shop/web from faults on the day of the run: `{command}`" in notice["message"]
+        assert f"to exclude deployment shop/web from faults on the day of the run, use `{command}`" in notice["message"]
         (announced,) = announced_runs(agent.app.context.ledger, shop.clock.now())
         assert (announced.at, announced.workloads[0].spare) == (at, command)
         capsys.readouterr()
         why(["shop/web"], config=shop.config)
-        assert f"To exclude deployment shop/web from faults on the day of the run: {command}" in " ".join(
+        assert f"To exclude deployment shop/web from faults on that day: {command}" in " ".join(
             capsys.readouterr().out.split()
         )
 
@@ -142,7 +142,7 @@ def test_a_notice_that_cannot_be_recorded_allows_nothing(
 
 def test_a_workload_of_which_nobody_would_hear_is_not_selected(shop: Shop, chat: Receiver) -> None:
     with announcing(shop, chat, more="owners: [team-*], ") as agent:
-        assert "`notices` has no entry that sends `announced` events for targets without an owner" in agent.run(
+        assert "no entry in `notices` sends `announced` events for targets without an owner" in agent.run(
             agent.announce()
         )
         shop.label("Deployment", "web", OWNER, "team-web")

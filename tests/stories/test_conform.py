@@ -232,7 +232,9 @@ def test_the_command_for_details_names_the_same_files(tmp_path: Path) -> None:
     for name in ("web", "api", "till"):
         (tmp_path / f"my shop/{name}.yaml").write_text(WEB.replace("name: web", f"name: {name}"))
 
-    assert "`simian conform TARGET -f 'my shop'` shows" in run_simian("conform", "-f", "my shop", cwd=tmp_path).stdout
+    assert (
+        "run `simian conform TARGET -f 'my shop'` to see" in run_simian("conform", "-f", "my shop", cwd=tmp_path).stdout
+    )
     assert "deployment default/api" in run_simian("conform", "default/api", "-f", "my shop", cwd=tmp_path).stdout
     unknown = run_simian("conform", "default/apo", "-f", "my shop", cwd=tmp_path).stderr
     assert "`simian conform -f 'my shop'` to check all targets" in unknown

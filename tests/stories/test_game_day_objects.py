@@ -288,11 +288,11 @@ def test_a_team_repeats_skips_and_goes_on(team: Team) -> None:
 def test_an_order_counts_once_however_often_it_is_written(team: Team) -> None:
     with team.agent() as app:
         team.apply({**DENIED, "pause": "1h"}, {**DENIED, "pause": "1h"}, ASK, EVICT)
-        team.wait("Running", saying="Step 2 starts after a pause")
+        assert team.wait("Running", saying="Step 2 starts at ")["message"].endswith(", after a pause.")
         pause = team.order("pause")
         team.wait("Waiting")
         go_on = team.order("go-on")
-        team.wait("Running", saying="Step 3 starts after a pause")
+        assert team.wait("Running", saying="Step 3 starts at ")["message"].endswith(", after a pause.")
         for order in (pause, go_on, "go-on", "skip/day-other.1", "<script>"):
             assert team.answer_to(order).startswith("Ignored")
         orders = [event for event in events(app, Phase.GAMEDAY) if event.data["what"] == "order"]

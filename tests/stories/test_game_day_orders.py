@@ -103,7 +103,10 @@ def test_two_who_skip_together_skip_one_step(shop: Shop) -> None:
         assert ["has changed state, so the command was not applied" in error for error in errors] == [True, True]
         assert team.day.next_step == 3
         code, text = team.run("day", "skip", "--step", "2")
-        assert (code, text.split(": ")[1]) == (3, "`skip` was meant for step 2, but would now apply to step 3")
+        assert (code, text.split(": ")[1]) == (
+            3,
+            "the `skip` command was not applied, because it was meant for step 2 and would now affect step 3",
+        )
 
 
 def test_a_pause_can_be_ordered_and_a_timed_one_ended(shop: Shop) -> None:
@@ -156,7 +159,7 @@ def test_a_repetition_that_is_denied_does_not_end_the_day_nor_undo_the_pass(shop
             0,
             "done",
             (
-                "All 2 steps went as expected; bob repeated step 1, but the rerun has no result; "
+                "All 2 steps went as expected; bob repeated step 1, but the rerun produced no result; "
                 "no requests were measured."
             ),
         )
@@ -175,7 +178,7 @@ def test_orders_that_cannot_be_given_are_explained(shop: Shop) -> None:
     for words, code, text in (
         (["contine"], 2, "did you mean continue?"),
         (["pause"], 3, "no game day is running"),
-        (["pause", "day-x"], 2, "the ledger has no game day 'day-x'"),
+        (["pause", "day-x"], 2, "game day 'day-x' was not found in the ledger"),
     ):
         done = run_simian("day", *words, cwd=shop.folder)
         assert (done.returncode, text in done.stderr) == (code, True), done.stderr
@@ -300,7 +303,7 @@ def test_a_step_that_a_crash_cut_short_waits_for_a_person_if_a_halt_came_since(s
     for words in (["halt"], ["revert", "--all"], ["resume", "--reason", "it is up"]):
         assert run_simian(*words, cwd=shop.folder).returncode == 0
     refused = run_simian("day", "go-on", cwd=shop.folder)
-    assert (refused.returncode, "no process is running it" in " ".join(refused.stderr.split())) == (3, True)
+    assert (refused.returncode, "is no longer running" in " ".join(refused.stderr.split())) == (3, True)
     with leading_day(shop, REFUSED, CORDON_FOR_LONG) as team:
         assert (team.waits(2, "was lifted").id, shop.cordoned()) == (day, [])
         team.give("go-on")

@@ -115,10 +115,13 @@ def test_an_object_that_was_refused_does_not_start_when_its_monkey_is_released_l
         ("monkeys: [nodes]", "nodes injects node-cordon, which affects a whole node"),
         ("monkeys: [hog]", "hog injects cpu-hog, which affects a whole node"),
         ("monkeys: [pod]", "unknown monkey 'pod'; did you mean pods?"),
-        ("probes: {a: {node_pressure: true}}", "this probe requires a target, but game day probes do not have one"),
+        (
+            "probes: {a: {node_pressure: true}}",
+            "this probe requires a target, but game days run probes without a target",
+        ),
         (
             """probes: {a: {prometheus: "http://p", query: 'up{pod="$name"}', min: 1}}""",
-            r"only the placeholder \$namespace",
+            r"any placeholders other than \$namespace",
         ),
     ],
 )

@@ -163,7 +163,7 @@ def test_halt_says_if_no_agent_reads_its_ledger(shop: Shop, capsys: pytest.Captu
         halt.halt(config=shop.config)
         assert halt.HALTED in capsys.readouterr().out
     halt.halt(config=shop.config)
-    assert "no agent uses this ledger" in capsys.readouterr().out
+    assert "no agent is using this ledger" in capsys.readouterr().out
 
 
 def test_status_offers_to_revert_only_what_is_held(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:

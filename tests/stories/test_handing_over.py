@@ -91,7 +91,9 @@ def test_a_live_run_with_another_configuration_ends_with_2_and_names_the_agents_
     shop: Shop, key: str, old: str, new: str
 ) -> None:
     with shop.app() as app, running_agent(app):
-        with pytest.raises(UsageError, match=f"{shop.config}. Your file has different settings for {key},") as refused:
+        with pytest.raises(
+            UsageError, match=f"{shop.config}. Your configuration file has different settings for {key},"
+        ) as refused:
             once("pods", config=laptop(shop, (old, new)))
         assert refused.value.exit_code == 2
         assert events(app, Phase.REQUESTED) == []

@@ -43,7 +43,7 @@ def test_a_bad_rollout_is_rolled_back_and_the_rollback_is_left_alone(shop: Shop,
         page.status = 200
         break_page(system, page)
         (detail,) = outcomes(app)
-        assert "; rolled back to revision " in detail and "may never have finished" not in detail
+        assert "; rolled back to revision " in detail and "may not have completed" not in detail
         assert [event.data["rule"] for event in events(app, Phase.FOUND)] == ["rollout", "rollback"]
         assert app.context.ledger.stopped_groups() == {f"shop/{kind}/app"}
 
@@ -59,7 +59,7 @@ def test_a_rollback_says_if_the_revision_before_never_ran(shop: Shop, page: Heal
         release(shop)
         break_page(system, page)
         assert outcomes(app)[0].endswith(
-            "revision 2 may never have finished rolling out: check that its pods are running"
+            "the rollout of revision 2 may not have completed: check that its pods are running"
         )
 
 
@@ -264,15 +264,18 @@ def test_check_says_what_is_watched_and_what_would_follow(
     shop.configure(more=f"{page.immune().replace('}], rollback', second)}\n{notices}", dry_run=True)
     assert check(config=shop.config) == 0
     said = " ".join(capsys.readouterr().out.split())
-    assert "watched for 10 min; in dry-run mode, failing rollouts are reported instead of being rolled back" in said
+    assert (
+        "monitored for 10 min after each rollout; "
+        "in dry-run mode, failing rollouts are reported instead of being rolled back" in said
+    )
     assert (
         "immune/all applies to daemonset shop/log-agent, deployment shop/checkout, deployment shop/search and 1 more"
         in said
     )
     assert "immune.watch[1]: does not apply to any workload" in said
     assert (
-        "rollback=enabled is missing on daemonset shop/log-agent, deployment shop/checkout, deployment shop/search, so"
-        in said
+        "rollback=enabled is missing from daemonset shop/log-agent, "
+        "deployment shop/checkout, deployment shop/search, so" in said
     )
     assert "Argo Rollouts is not installed" in said
     assert "targets is owned by" not in said

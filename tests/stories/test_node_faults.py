@@ -175,7 +175,7 @@ def test_a_node_is_kept_if_too_many_pods_of_one_workload_run_there(shop: Shop, f
     with shop.app() as app:
         denied = denials(run_monkey(app, "nodes", only=shop.get("Node", "n1")["metadata"]["uid"]))
         reason = (
-            f"this fault stops {stopped} of 9 pods in shop/Deployment/till, "
+            f"this fault would stop {stopped} of 9 pods in shop/Deployment/till, "
             "but the 34% limit allows only 3 (max_percent)"
         )
         assert denied["budget"] == reason

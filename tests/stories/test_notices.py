@@ -28,8 +28,14 @@ def test_check_refuses_the_notices_and_the_address_that_run_refuses(
     with socket.create_server(("127.0.0.1", 0)) as other:
         address = f"127.0.0.1:{other.getsockname()[1]}"
         for more, problem in (
-            (notices("slak://127.0.0.1"), "notices[0].with.urls[0]: the URL (redacted here) names an unknown service"),
-            (notices("slack://short"), "notices[0].with.urls[0]: the URL (redacted here) names an unknown service"),
+            (
+                notices("slak://127.0.0.1"),
+                "notices[0].with.urls[0]: the URL (not shown) is incomplete or refers to an unknown service",
+            ),
+            (
+                notices("slack://short"),
+                "notices[0].with.urls[0]: the URL (not shown) is incomplete or refers to an unknown service",
+            ),
             (f'observe: {{listen: "{address}"}}', f"observe.listen: cannot listen on {address}"),
         ):
             shop.configure(EVICT_PODS, more=more)

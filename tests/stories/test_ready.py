@@ -52,7 +52,10 @@ def test_a_failed_run_holds_back_its_workload_until_it_is_analysed(shop: Shop) -
     refused = simian(shop, "ready", "shop/web")
     assert refused.returncode == 3
     assert refused.stdout.startswith("shop/web is not ready: ")
-    assert all(fact in refused.stdout.splitlines()[0] for fact in (f"run {run}", "pod-delete", "analysis"))
+    assert all(
+        fact in refused.stdout.splitlines()[0]
+        for fact in (f"run {run}", "pod-delete", "not been reviewed with `simian analyse`")
+    )
     assert f"Checked: the ledger sqlite:///{shop.folder}/simian.db up to row" in refused.stdout
     for words in (["deployment/web", "-n", "shop"], ["deploy/web"], ["shop/Deployment/web"], ["-n", "shop"], ["shop"]):
         assert ask(shop, *words)["exit_code"] == 3, words
@@ -69,7 +72,10 @@ def test_a_miswritten_name_of_a_workload_that_waits_does_not_pass_as_new(shop: S
         run_that_fails(shop, app)
     for words in (["shop/web", "-n", "shop"], ["shop/deployment/web"], ["shop/web/"], ["shop/"]):
         answer = ask(shop, *words, "--allow-new")
-        assert (answer["exit_code"], "did you mean shop/web (currently not ready)?" in answer["reason"]) == (4, True)
+        assert (answer["exit_code"], "did you mean shop/web, which is currently not ready?" in answer["reason"]) == (
+            4,
+            True,
+        )
     for name in ("shop/new", "till/web"):
         assert ask(shop, name, "--allow-new")["exit_code"] == 0
 
@@ -171,7 +177,7 @@ def test_a_missing_or_new_ledger_tells_nothing(shop: Shop) -> None:
     assert "simian.db does not exist" in ask(shop, "shop/web", "--allow-new")["reason"]
     assert simian(shop, "once", "pods").returncode == 0
     answer = ask(shop, "shop/web", "--allow-new")
-    assert (answer["exit_code"], "has not been used by an agent" in answer["reason"]) == (4, True)
+    assert (answer["exit_code"], "no agent has used the ledger" in answer["reason"]) == (4, True)
     (shop.folder / "simian.db").write_text("not a database, but long enough to be taken for one")
     assert ask(shop, "shop/web")["exit_code"] == 4
 
@@ -192,12 +198,12 @@ def test_an_unknown_name_passes_only_as_new(shop: Shop) -> None:
     misspelled = ask(shop, "shop/wbe", "--wait", "1h")
     assert (misspelled["exit_code"], misspelled["known"]) == (4, False)
     assert (
-        "did you mean shop/web? If the workload is new or is not tested with faults, pass --allow-new"
+        "did you mean shop/web? If the workload is new or is not covered by fault injection, pass --allow-new"
         in misspelled["reason"]
     )
     new = ask(shop, "shop/wishlist", "--allow-new")
     assert (new["exit_code"], new["known"]) == (0, False)
-    assert new["reason"].startswith("shop/wishlist counts as ready only because of --allow-new")
+    assert new["reason"].startswith("shop/wishlist is reported as ready only because you passed --allow-new")
     assert simian(shop, "ready", "shop/web", "shop/wbe").returncode == 4
 
 

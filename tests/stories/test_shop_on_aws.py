@@ -154,7 +154,7 @@ def test_rules_on_aws_miss_nothing_of_kubernetes(shop: Account) -> None:
     rules = "monkeys: [{name: rules, use: conformity, on: aws, schedule: {every: 1d}}, "
     shop.config.write_text(shop.config.read_text().replace("monkeys: [", rules))
     checked = run_simian("check", cwd=shop.config.parent)
-    assert "logged in as" in checked.stdout and "cannot check" not in checked.stdout
+    assert "authenticated as" in checked.stdout and "cannot check" not in checked.stdout
 
 
 def test_tasks_and_templates_get_steps_too_also_if_other_kinds_cannot_be_read(shop: Account) -> None:

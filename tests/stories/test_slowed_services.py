@@ -50,6 +50,6 @@ def test_a_service_whose_pods_are_targets_of_a_load_balancer_stays_fast(
 def test_lost_metrics_are_a_warning_in_why_and_plan(slow: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     slow.create(MONITOR)
     warnings = answer(slow, capsys)["warnings"]
-    assert warnings[0].startswith("Prometheus discovers pods through this Service (ServiceMonitor shop/web)")
+    assert warnings[0].startswith("Prometheus discovers pods through this Service (using ServiceMonitor shop/web)")
     plan(config=slow.config, days=1)
     assert "ServiceMonitor shop/web" in re.sub(r"\s+", " ", capsys.readouterr().out)

@@ -46,7 +46,7 @@ def printed(shop: Shop, capsys: pytest.CaptureFixture[str]) -> str:
 def test_the_agent_says_whether_faults_are_real(
     shop: Shop, capsys: pytest.CaptureFixture[str], agent_is_dry: bool
 ) -> None:
-    assert "no agent to run scheduled faults" in printed(shop, capsys)
+    assert "no agent is running, so no scheduled faults will be injected" in printed(shop, capsys)
     with shop.app(dry_run=agent_is_dry) as app, running_agent(app):
         for config in (shop.config, rehearsal(shop, "dry_run: false", "dry_run: true")):
             status(config=config, as_json=True)
@@ -162,7 +162,8 @@ def test_a_fault_that_was_announced_is_shown_with_the_command_that_spares_its_wo
         agent.announce()
         assert re.search(
             r"announced: pod-evict on deployment shop/web at .*[\d:]+ CET \(in .*\) "
-            r"To exclude deployment shop/web from faults on the day of the run: kubectl .* annotate deployment web -n shop simian-army/spare-on=",
+            r"To exclude deployment shop/web from faults on that day: "
+            r"kubectl .* annotate deployment web -n shop simian-army/spare-on=",
             printed(shop, capsys),
         )
 

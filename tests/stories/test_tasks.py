@@ -58,7 +58,7 @@ def test_a_service_opts_in_loses_a_task_and_opts_out(ecs: Containers) -> None:
     run_aws(ecs.world, opt_in)
 
     done = simian("once", "tasks")
-    assert (done.returncode, f"3 of 3 tasks of {WEB} are healthy" in done.stdout) == (DONE, True)
+    assert (done.returncode, f"3 of 3 tasks in {WEB} are healthy" in done.stdout) == (DONE, True)
     (stopped,) = ecs.tasks(desired="STOPPED")
     assert stopped["stoppedReason"] == f"Simian Army: task-stop by fleet shop, run {done.stdout.split()[1]}"
     assert stopped["taskArn"][-32:] in simian("audit", "--target", "shop/web").stdout
@@ -73,7 +73,7 @@ def test_a_service_that_starts_no_new_task_fails(ecs: Containers) -> None:
     ecs.service(tags=OPTED_IN)
     ecs.state.is_paused = True
     done = simian("once", "tasks")
-    assert (done.returncode, f"2 of 3 tasks of {WEB} are healthy" in done.stdout) == (FAILED, True)
+    assert (done.returncode, f"2 of 3 tasks in {WEB} are healthy" in done.stdout) == (FAILED, True)
     assert simian("ready", "shop/web").returncode != DONE
 
 
@@ -101,7 +101,7 @@ def test_guards_count_the_tasks_of_the_service(ecs: Containers) -> None:
     ecs.service("cart", OPTED_IN, desiredCount=2)
     ecs.service("web", OPTED_IN, desiredCount=4)[0]["lastStatus"] = "PENDING"
     assert "34% of 2 tasks" in simian("why", "cart").stdout
-    assert f"3 of 4 tasks of {WEB} are healthy, and 1 is missing" in simian("why", "web").stdout
+    assert f"3 of 4 tasks in {WEB} are healthy, and 1 is missing" in simian("why", "web").stdout
     assert simian("once", "tasks", SIMIAN_TASK=own["taskArn"]).returncode == REFUSED
     assert ecs.world.writes() == []
 

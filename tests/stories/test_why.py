@@ -91,7 +91,7 @@ def test_whoever_lost_a_pod_sees_the_fault_and_the_label_that_allowed_it(shop: S
     answer = simian_why.text("shop/web")
     assert f"Last fault: pod-evict on {evicted.fault.target}" in answer
     assert f"allowed  opt-in: {OPT_IN}=enabled on" in answer
-    with pytest.raises(UsageError, match="if this pod has been deleted, specify its workload"):
+    with pytest.raises(UsageError, match="if you meant a pod that has been deleted, specify its workload"):
         simian_why.text(f"shop/{evicted.fault.target.name}")
 
 
@@ -250,7 +250,9 @@ def test_a_command_for_an_embedded_platform_reaches_no_cluster_of_the_reader(
     assert "--profile simian-embedded " in never(INSTANCE, CommandBuilder())
     assert simian("resume") == "simian resume -c /tmp/simian.yaml"
     remedy(never(INSTANCE, CommandBuilder()), "", 2)
-    assert capsys.readouterr().out.startswith("    # for a real cluster, change --context and run:\n    aws --profile")
+    assert capsys.readouterr().out.startswith(
+        "    # to run this command on a real cluster, change the --context value:\n    aws --profile"
+    )
 
 
 def test_a_service_that_cannot_be_slowed_down_says_why_and_what_to_do(shop: Shop, simian_why: WhyCommand) -> None:

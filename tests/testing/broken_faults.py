@@ -51,14 +51,14 @@ class WithoutUndo(ServiceCut):
         self.read_service(fault)
 
 
-@fails("prepare", "prepare() wrote")
+@fails("prepare", "prepare() must be read-only, but it wrote")
 class WritesInPrepare(ServiceCut):
     def prepare(self, fault: Fault) -> Any:
         self.port.patch(fault.target, [{"op": "add", "path": "/metadata/labels/prepared", "value": "true"}])
         return super().prepare(fault)
 
 
-@fails("prepare", "observe() wrote")
+@fails("prepare", "observe() must be read-only, but it wrote")
 class WritesInObserve(ServiceCut):
     def observe(self, fault: Fault) -> Evidence:
         self.port.patch(fault.target, [{"op": "add", "path": "/metadata/labels/seen", "value": "true"}])
@@ -88,7 +88,7 @@ class WithoutMark(ServiceCut):
         self.port.patch(fault.target, [{"op": "add", "path": LABEL_PATH, "value": VALUE}])
 
 
-@fails("write_ahead", "correctly signed fault mark for the target")
+@fails("write_ahead", "mark the target with a correctly signed annotation or tag")
 class WrongMark(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         super().inject(fault, replace(mark, mac="0" * len(mark.mac)))
@@ -187,7 +187,7 @@ class SilentAboutOthers(ServiceCut):
         return replace(super().revert(fault, mark), detail="reverted")
 
 
-@fails("changed_meanwhile", "the fault mark is still on service")
+@fails("changed_meanwhile", "the fault's mark was not removed from service")
 class KeepsMark(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         value = selector_of(self.port.get(fault.target)).get(LABEL, VALUE)
@@ -222,7 +222,7 @@ class RevertsByName(MistakesNamesake):
         return DONE
 
 
-@fails("mark_forged", "mark was forged, the revert left incorrect values")
+@fails("mark_forged", "annotation or tag was forged, the revert left incorrect values")
 class BelievesForgedMark(ServiceCut):
     undo = {"key": "the key that we add"}  # noqa: RUF012
 
@@ -283,7 +283,7 @@ class RaisesOtherErrors(ServiceCut):
             raise RuntimeError("the platform did not answer") from error
 
 
-@fails("timeouts", "which is allowed only if nothing changed")
+@fails("timeouts", "This exception is allowed only if nothing has changed")
 class RefusesTheUnknown(ServiceCut):
     def inject(self, fault: Fault, mark: Mark) -> None:
         try:
@@ -292,7 +292,7 @@ class RefusesTheUnknown(ServiceCut):
             raise Refused(str(error)) from error
 
 
-@fails("timeouts", "retries indefinitely")
+@fails("timeouts", "kept retrying until it exceeded the call limit")
 class RetriesForEver(ServiceCut):
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         while True:

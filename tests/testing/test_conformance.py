@@ -141,7 +141,7 @@ class KeepsCopies(ScaleDown):
 
 
 def test_a_copy_of_the_mark_on_a_replicaset_is_named_with_what_removes_it(cluster: SharedCluster) -> None:
-    expected = r"still on replicaset shop/.*copied from the Deployment; remove it with simian_army.copies"
+    expected = r"not removed from replicaset shop/.*copied from the Deployment; remove it with simian_army.copies"
     with pytest.raises(Nonconformity, match=expected):
         run(conformance(KeepsCopies, lambda: cluster, FaultCase({"to": 0})), "write_ahead")
 

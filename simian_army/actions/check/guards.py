@@ -92,10 +92,13 @@ def check_judges(context: EngineContext, entries: Mapping[str, ConfiguredMonkey]
         found = {str(scene.fault.target): probes.cannot_compare(scene) for scene in _scenes(context, entries[name])}
         problems = [f"{target}: {problem.removeprefix(f'{JUDGE}: ')}" for target, problem in found.items() if problem]
         if problems:
-            count = f"faults are denied on workloads whose metrics cannot be compared ({len(problems)} of {len(found)})"
+            count = (
+                f"metrics cannot be compared for {len(problems)} of {len(found)} workloads, so faults on those "
+                "workloads are denied"
+            )
             yield Evidence(holds=False, detail=f"the judge for {name}: {count}; {problems[0]}")
         elif found:
-            checked = f"affected and unaffected replicas can be compared (workloads checked: {len(found)})"
+            checked = f"can compare affected replicas with unaffected ones (workloads checked: {len(found)})"
             yield Evidence(holds=True, detail=f"the judge for {name} {checked}")
 
 

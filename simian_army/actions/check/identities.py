@@ -50,6 +50,9 @@ def _identity_mistake(fleet: Fleet, name: str) -> Mistake | None:
         return None
     problem = "must be set before faults can be injected"
     if configured:
-        problem = f"is {', '.join(sorted(configured))}, but this {PLACES[name]} is {unexpected}, so faults are denied"
+        problem = (
+            f"is set to {', '.join(sorted(configured))}, but the current {PLACES[name]} is {unexpected}, so faults "
+            "are denied"
+        )
     hint = f"{'use' if configured else 'add'} {setting_for(name, *identities)} if this is the right {PLACES[name]}"
     return fleet.context.loaded.mistake(f"platforms.{name}.{KEYS[name]}", problem, hint)

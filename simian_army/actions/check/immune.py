@@ -33,7 +33,10 @@ def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:
         return said, []
     response = _response(settings.responder, is_dry_run=is_dry_run)
     said.append(
-        Evidence(holds=True, detail=f"immune: rollouts are watched for {span(section.after_rollout)}; {response}")
+        Evidence(
+            holds=True,
+            detail=f"immune: workloads are monitored for {span(section.after_rollout)} after each rollout; {response}",
+        )
     )
     try:
         for groups in settings.groups:
@@ -49,15 +52,15 @@ def check_immune(app: App) -> tuple[list[Evidence], list[Target]]:
             said += _check_entry(app, f"immune.watch[{number}]", steady_state, own)
         else:
             dry_run = " (dry run)" if steady_state.dry_run and not is_dry_run else ""
-            detail = f"immune: the steady-state probes of monkey {steady_state.name} apply to {_names(own)}{dry_run}"
+            detail = f"immune: monkey {steady_state.name} provides the steady-state probes for {_names(own)}{dry_run}"
             said.append(Evidence(holds=True, detail=detail))
     watched = [workload for workload, found in chosen if found]
     without = [workload for workload in watched if not has_opted_in(workload.labels)]
     if without and (section.rollback or section.hook):
         said.append(
             _note(
-                f"immune: the label {OPT_IN}=enabled is missing on {_names(without)}, "
-                "so a failed rollout will be reported but not rolled back"
+                f"immune: the label {OPT_IN}=enabled is missing from {_names(without)}, so a failed rollout will be "
+                "reported but not rolled back"
             )
         )
     return said, watched
@@ -75,7 +78,7 @@ def _response(responder: Responder, *, is_dry_run: bool) -> str:
     return (
         f"in dry-run mode, failing rollouts are reported instead of being {what}"
         if is_dry_run
-        else f"a failing rollout is {what}{untried}"
+        else f"failing rollouts are {what}{untried}"
     )
 
 

@@ -147,8 +147,8 @@ def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target
         if every and groups and isinstance(cooldown, timedelta) and len(groups) * every < cooldown:
             count = "its only workload" if len(groups) == 1 else f"each of its {len(groups)} workloads"
             message = (
-                f"the monkey runs every {span(every)}, but the cooldown allows just one fault every "
-                f"{span(cooldown)} on {count}"
+                f"the monkey runs every {span(every)}, but the cooldown limits it to one fault every {span(cooldown)} "
+                f"on {count}"
             )
             yield f"monkeys[{number}].schedule", message, f"run the monkey less often, or lower `cooldown` in `{where}`"
 
@@ -194,7 +194,8 @@ def cluster_questions(loaded: LoadedConfig, cluster: Kubernetes) -> Iterator[Evi
     powerful += ["immune.rollback"] if loaded.settings.immune.rollback else []  # it may patch pod templates
     if powerful and Scopes((cluster.settings.namespaces,)).exact() is None:
         problem = (
-            f"when granted in all namespaces, the permissions for {', '.join(powerful)} are equivalent to cluster-admin"
+            f"the permissions required by {', '.join(powerful)} are equivalent to cluster-admin when granted in all "
+            "namespaces"
         )
         yield _ask(loaded, "platforms.kubernetes.namespaces", problem, "list only the required namespaces")
     for name in loaded.settings.safety.protected:
@@ -269,8 +270,8 @@ def _about_blackouts(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) 
             first = today + (weekday - today.weekday()) % 7 * DAY
             if not covering_windows(guard.windows, datetime.combine(first, time(0), guard.zone), guard.zone):
                 message = (
-                    f"no blackout covers {first:%A} before {night.end:%H:%M}: an overnight blackout belongs to the day "
-                    f"it starts on, and {first - DAY:%A} is not in `weekdays`"
+                    f"{first:%A} has no blackout from midnight to {night.end:%H:%M}, because an overnight blackout "
+                    f"belongs to the day it starts on, and {first - DAY:%A} is not in `weekdays`"
                 )
                 yield f"{key}.weekdays", message, f"add {first - DAY:%a}".lower()
 
@@ -320,7 +321,7 @@ def _about_holidays(loaded: LoadedConfig, guard: BlackoutGuard, now: datetime) -
             and (day.weekday() in budget.workdays if section is budget.holidays else _is_open(guard, day))
         }
         if days:
-            are = "count as working days" if section is budget.holidays else "do not fall within a blackout"
+            are = "are treated as working days" if section is budget.holidays else "do not fall within a blackout"
             listed = join_first([_in_parts(day, names) for day, names in days.items()], MOST_DAYS)
             part = min(part for names in days.values() for part in names)
             yield (

@@ -32,7 +32,10 @@ def limits_on_reach(
     if not sizes or not (monkey.each_group or monkey.with_.get("mode") == "one-per-group"):
         return
     per_run, per_day = _demand(monkey, len(sizes), context)
-    needs = f"{monkey.name} must inject {{}} to cover {counted(len(sizes), 'eligible workload')}, but the limit is {{}}"
+    needs = (
+        f"to cover {counted(len(sizes), 'eligible workload')}, {monkey.name} would need to inject {{}}, but the limit "
+        f"is {{}}"
+    )
     spread = (
         "run the monkey more often" if monkey.each_group else "use `each_group` to spread the faults over more runs"
     )

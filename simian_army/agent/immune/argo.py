@@ -117,8 +117,8 @@ def prepare_undo(cluster: Kubernetes, rollout: Rollout, found: Json, deployment:
             _skip_steps(cluster, rollout, target, template)
         except SimianError as error:
             problems.append(
-                f"could not skip the Rollout's steps ({error}), so Argo may run them again: fully promote the Rollout "
-                "to skip them"
+                f"could not skip the Rollout's steps ({error}), so Argo may repeat them during the rollback: skip "
+                "them manually with a full promotion"
             )
         # Do this last: right after the patch, the controller writes so often that our update would conflict.
         problems.append(give_back_fields(cluster, target, deployment or found))

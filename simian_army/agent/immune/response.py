@@ -85,7 +85,7 @@ class Responder(Value):
             if not is_dry_run:
                 plan = self._record(watch, rollout, plan, case)
         except AlreadyThere:
-            return Response(case, "not rolled back: this revision was already rolled back earlier")
+            return Response(case, "rollback skipped: this revision has already been rolled back once")
         except SimianError as error:
             return Response(case, f"{'would not be' if is_dry_run else 'not'} rolled back: {error}")
         if is_dry_run:
@@ -186,7 +186,9 @@ class Responder(Value):
             )
         _check_no_flagger(cluster, rollout)
         undo = argo.prepare_undo(cluster, rollout, found, deployment) if is_argo else None
-        doubt = f"revision {rollout.old.revision} may never have finished rolling out: check that its pods are running"
+        doubt = (
+            f"the rollout of revision {rollout.old.revision} may not have completed: check that its pods are running"
+        )
         return RollbackPlan((undo or prepare_rollback(cluster, rollout, found),), doubt if rollout.overtook else "")
 
     def _check_consent(self, rollout: Rollout, found: Json, advice: str) -> None:

@@ -69,7 +69,7 @@ class Watch(Struct):
     def unfinished(self) -> str:
         """Return the reason why the rollout does not count as complete yet, or an empty string if it is complete."""
         if self.progress and not self.most_serving:
-            return "no pod of the new revision became ready"
+            return "none of the new revision's pods became ready"
         return (
             f"the rollout is incomplete ({self.progress.unfinished})"
             if self.progress and self.progress.unfinished
@@ -168,11 +168,11 @@ class RollbackCheck(Struct):
         answers = [answer for answer in watch.record.measure([workload]) if not answer.tolerated]
         self._passes = self._passes + 1 if is_good(answers) else 0
         if self._passes >= BAD_IN_A_ROW:
-            detail = f"the steady state recovered {now - self.since:.0f} s after the rollback"
+            detail = f"the system returned to its steady state {now - self.since:.0f} s after the rollback"
             return watch.found(ROLLBACK_CHECK, detail, f"{ROLLBACK_CHECK}/{watch.record.run.id}", EventData())
         if self._passes or now - self.since < self.limit:
             return None
-        response = f"the steady state did not recover within {self.limit:g} s of the rollback"
+        response = f"the steady state was not restored within {self.limit:g} s of the rollback"
         detail = f"{watch.rollout} failed, and {response}: " + "; ".join(
             each.detail for each in answers if not each.sample.fine
         )

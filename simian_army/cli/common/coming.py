@@ -79,9 +79,7 @@ def print_coming(coming: Coming, now: datetime, zone: tzinfo) -> None:
         at = output.with_distance(fault.at, now, zone)
         output.section("", [f"announced: {fault.kind} on {names} at {at}"])
         for workload in fault.workloads[:SPARED]:
-            output.remedy(
-                workload.spare, f"To exclude {workload.name} from faults on the day of the run", output.TITLE_WIDTH + 2
-            )
+            output.remedy(workload.spare, f"To exclude {workload.name} from faults on that day", output.TITLE_WIDTH + 2)
     awaited = (f"monkey {each.run.entry} will run after the rollout of {each.workload}" for each in coming.awaited)
     output.section("waiting", awaited)
 

@@ -33,9 +33,9 @@ FailOnOption = Annotated[
     FailOn | None,
     typer.Option(
         "--fail-on",
-        help="Exit with code 1 if a failed run has not been analysed (see `simian analyse`) or a fault could not be "
-        "reverted. Checks the target's runs, or the monkey's runs if no target is given. Use not-tested to also "
-        "fail if nothing was tested.",
+        help="With `unanalysed`, exit with code 1 if an earlier failed run has not been analysed (see `simian "
+        "analyse`) or a fault could not be reverted. With `not-tested`, also exit with code 1 if nothing was "
+        "tested. Only earlier runs on the same target count (or runs of the same monkey, if no target is given).",
     ),
 ]
 

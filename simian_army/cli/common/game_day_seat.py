@@ -132,7 +132,7 @@ class Seat(Struct):
             elif offer.order == GO_ON:
                 self.screen.announce(f"  `{how_to_go_on(day)}` continues", "cyan")
         until = output.near(day.wait.until, self.screen.context.clock.now(), self.screen.context.zone)
-        self.screen.announce(f"  the game day will end at {until} unless it receives a command", "")
+        self.screen.announce(f"  the game day will end at {until} unless you send a command before then", "")
 
     def _typed(self) -> list[str]:
         if not has_keyboard() or not select.select([sys.stdin], [], [], 0)[0]:

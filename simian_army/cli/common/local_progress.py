@@ -78,7 +78,11 @@ def _wait_for_end(app: App, run_id: str, options: RunOptions, stop: threading.Ev
     context, countdown = app.context, countdown_for(app.context, options)
 
     def show() -> None:
-        countdown.show_run(read_record(context.ledger.query(run=run_id)), "reverted; Ctrl-C to revert now", "reverted")
+        countdown.show_run(
+            read_record(context.ledger.query(run=run_id)),
+            "the fault will be reverted; press Ctrl-C to revert it now",
+            "reverted",
+        )
 
     wait_until_settled(app, run_id, stop, show)
 

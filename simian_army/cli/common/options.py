@@ -37,7 +37,7 @@ ConfigFiles = Annotated[
 ]
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 DryRun = Annotated[
-    bool, typer.Option("--dry-run", help="Change nothing, even if the configuration sets `dry_run: false`.")
+    bool, typer.Option("--dry-run", help="Do not make any changes, even if the configuration sets `dry_run: false`.")
 ]
 PLACEHOLDER = "TEXT"
 """The placeholder for the value of ``--reason`` in suggested commands."""

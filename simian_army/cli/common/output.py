@@ -172,7 +172,7 @@ def command(text: str, indent: int = 4) -> None:
     """Print a command that can be pasted into a shell, using backslashes to continue long lines."""
     line = " " * indent
     if f" {EMBEDDED} " in text:  # the embedded cluster is gone once this process exits
-        _print(f"{line}# for a real cluster, change --context and run:", "cyan")
+        _print(f"{line}# to run this command on a real cluster, change the --context value:", "cyan")
     for word in WORD.findall(as_called(text)):
         if len(line) + len(word) + 2 > width() and line.strip():
             _print(f"{line}\\", "cyan")
@@ -187,7 +187,9 @@ def remedy(text: str, lead: str, indent: int) -> None:
         lead, text = f"{lead}: {explained[1]}" if lead else explained[1], explained[2]
     if text.split(" ", 1)[0] in SHELL_COMMANDS:
         if _removes_opt_out(text):
-            lead = f"{lead or 'to allow it'} (the target's owner opted out; ask them before you remove the label)"
+            lead = (
+                f"{lead or 'to allow it'} (the target's owner opted out; ask them before you remove the opt-out label)"
+            )
         if lead:
             say(f"{' ' * indent}{lead}:", "yellow")
         command(text, indent + 2)

@@ -40,8 +40,8 @@ def print_result(result: Result, before: str = "") -> None:
 class LastRun(Value):
     """A summary of the most recent run.
 
-    ``fired`` is the event that recorded the run's start, and ``at`` is that time formatted for display. ``running``
-    describes what the run is doing, and is empty once it has finished.
+    ``fired`` is the event that recorded the run's start, and ``at`` is the start time, formatted for display.
+    ``running`` describes what the run is doing, and is empty once it has finished.
     """
 
     fired: AuditEvent

@@ -64,7 +64,7 @@ def activity(shown: ShownDay, step: StepProgress) -> str:
     if wait := current_wait(record, shown.now):
         return sentence(wait.text(shown.zone))
     for name, command in record.pending.values():
-        return f"The fault on {name} is waiting for approval: `{command}`"
+        return f"The fault on {name} is waiting for approval. To approve it, run `{command}`"
     return "The step's result is not known yet." if record.injected else "No fault has been injected yet."
 
 
@@ -77,9 +77,9 @@ def _waiting(shown: ShownDay, wait: Waiting) -> Headline:
     limit = f"The game day will end if it is still waiting at {shown.time(wait.until)}."
     waited = _timer(shown.now - wait.since), "waited so far"
     if wait.what == FOR_PERSON:
-        text = f"{sentence(wait.why)} Step {coming} starts when a participant confirms. {limit}"
+        text = f"{sentence(wait.why)} Step {coming} will start once a participant confirms it. {limit}"
         return Headline(WAITING, "Waiting for confirmation", text, *waited)
-    how = f"Lift the halt from the Now page, then continue with step {coming}."
+    how = f"Go to the Now page to lift the halt, then continue with step {coming}."
     return Headline(WAITING, "Halted", f"{sentence(wait.why)} {how} {limit}", *waited)
 
 

@@ -88,12 +88,15 @@ _delay = partial(Param, int, least=0, most=60_000, unit="milliseconds")
 _amount = partial(Param, int, least=0, most=1_000_000_000)
 
 PARAMS: Mapping[str, Param] = {
-    "latency": _delay("delay to add. The default is 200 if no other toxic is set, and 0 otherwise"),
+    "latency": _delay("delay to add; defaults to 200 ms, or to 0 if another toxic is set"),
     "jitter": _delay("random variation of the delay", default=0),
     "bandwidth": _amount("maximum data rate per connection", least=1, unit="KB/s"),
-    "timeout": _delay("how long to drop all data before closing the connection; 0 drops data until the fault ends"),
+    "timeout": _delay(
+        "how long to keep dropping data before closing the connection; if 0, data is dropped until the fault ends"
+    ),
     "reset": _delay(
-        "when data arrives, reset the connection after this delay. Cannot be combined with a `toxicity` below 1",
+        "how long to wait after data arrives before resetting the connection. Cannot be combined with a `toxicity` "
+        "below 1",
         most=1_000,  # toxiproxy cannot remove the toxic while it waits
     ),
     "slow_close": _delay("delay before the connection closes", least=1),

@@ -34,7 +34,10 @@ def check(resource: Resource, obj: Json) -> None:
     for key, value in (meta(obj).get("annotations") or {}).items():
         if not KEY.fullmatch(key.lower()) or not isinstance(value, str):
             raise invalid(
-                resource, name, f"metadata.annotations.{key}", "Invalid value: must have a valid key and a string value"
+                resource,
+                name,
+                f"metadata.annotations.{key}",
+                "Invalid value: the key must be valid and the value must be a string",
             )
     if resource == POD:
         _containers(resource, name, spec_of(obj), "spec")

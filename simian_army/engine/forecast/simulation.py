@@ -90,7 +90,7 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            reason = "not checked: the plan has reached its limit on target lookups"
+            reason = "not checked: the plan reached its limit on how many targets it can look up"
             return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)

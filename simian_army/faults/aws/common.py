@@ -39,7 +39,7 @@ class MomentaryFault(Value):
     reversible: ClassVar[bool] = False
     replaces: ClassVar[bool] = True
     restores: ClassVar[tuple[str, ...]] = ()
-    without_agent: ClassVar[str] = "nothing to revert for a momentary fault"
+    without_agent: ClassVar[str] = "nothing to revert, because the fault is a one-time action"
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {}
     afterwards: ClassVar[str]

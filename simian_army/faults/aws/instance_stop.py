@@ -99,15 +99,16 @@ class InstanceStop(Value):
     params: ClassVar[Params] = {
         "accept": Param(
             list[str],
-            f"side effects to accept; none by default. Add `{_CUSTOMER_KEY}` only if the agent and `scheduler_role` "
-            "have `kms:CreateGrant` on the volumes' KMS keys",
+            f"side effects that you accept (default: none). Include `{_CUSTOMER_KEY}` only if both the agent and "
+            "`scheduler_role` have the `kms:CreateGrant` permission on the volumes' KMS keys",
             default=[],
             choices=RISKS,
         )
     }
     undo: ClassVar[Mapping[str, str]] = {
         "state": "the instance's previous state, which is always `running`",
-        "schedule": "whether an automatic restart was scheduled in EventBridge and must be cancelled on revert",
+        "schedule": "whether an automatic restart was scheduled in EventBridge Scheduler and must be cancelled on "
+        "revert",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -333,7 +334,9 @@ class InstanceStop(Value):
         self._unschedule(revert)
         if self.port.has_mark(obj, revert.mark):
             self.port.unmark(revert.fault.target, revert.mark, obj)
-            steps.append("mark removed" if _STARTED in steps else "already running; removed the fault's tags")
+            steps.append(
+                "mark removed" if _STARTED in steps else "the instance was already running; removed the fault's tags"
+            )
             return None
         self._started.discard(revert.mark.mac)
         done = ", ".join(step for step in steps if step != _NO_SCHEDULE)

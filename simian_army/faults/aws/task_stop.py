@@ -55,7 +55,9 @@ class TaskStop(MomentaryFault):
             "the service's last deployment failed, so the task would not be replaced: redeploy the service": (
                 facts["failedDeployment"]
             ),
-            f"the service is being deployed ({facts['deploying']}): wait for the deployment to end": facts["deploying"],
+            f"the service is being deployed ({facts['deploying']}): wait for the deployment to finish": facts[
+                "deploying"
+            ],
             "stopping the service's only task would cause an outage: raise the desired count": facts["desired"] < 2,
         }
         return next((reason for reason, applies in refusals.items() if applies), "")

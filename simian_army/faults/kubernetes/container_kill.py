@@ -87,5 +87,8 @@ class ContainerKill(MomentaryFault):
             return Evidence(holds=False, detail="the pod no longer exists")
         restarts = container_status(pod, str(undo.get("container"))).get("restartCount") or 0
         before = undo.get("restarts", restarts)
-        detail = f"{undo.get('container')} has restarted {counted(restarts, 'time')} ({before} before the fault)"
+        detail = (
+            f"{undo.get('container')} has restarted {counted(restarts, 'time')} in total (the restart count was "
+            f"{before} before the fault)"
+        )
         return Evidence(restarts > before, detail, under_way=restarts <= before)

@@ -48,19 +48,19 @@ class JobSuspend(FieldFault):
         read_params(fault, self.params)
         job = read_unmarked(self.port, fault)
         if value_at(job, _SUSPEND) is True:
-            raise Refused(
-                f"{fault.target} is already suspended; reverting the fault would resume the Job unintentionally"
-            )
+            raise Refused(f"{fault.target} is already suspended, so reverting the fault would wrongly resume it")
         conditions = _conditions(job)
         if not _FINISHED.isdisjoint(conditions):
-            raise Refused(f"{fault.target} has ended ({', '.join(conditions)}), so there is nothing to suspend")
+            raise Refused(
+                f"{fault.target} has already finished ({', '.join(conditions)}), so there is nothing to suspend"
+            )
         undo = {"suspend": value_at(job, _SUSPEND), "owners": owners_to_undo(job, _SUSPEND)}
         return self.try_change(fault, job, undo)
 
     def warnings(self, fault: Fault) -> Iterator[str]:
         """Yield the base class's warnings, and warn that the Job's unfinished work will restart."""
         yield from super().warnings(fault)
-        yield "any unfinished work in the Job's pods will start over when the Job is resumed"
+        yield "the Job's running pods will lose their progress, and new pods will start when the Job is resumed"
 
     def observe(self, fault: Fault) -> Evidence:
         changed, job = observe_field(self.port, fault, self.change(fault.undo or {}))

@@ -159,7 +159,7 @@ class NodeTaint(KubernetesFault):
         if staying:
             detail = f"{left} of {left + len(staying)} pods evicted, {len(staying)} remaining: {count_groups(staying)}"
             return Evidence(holds=False, detail=detail, under_way=True)
-        detail = f"{left} of {len(pods)} pods evicted, {len(pods) - left} tolerating the taint"
+        detail = f"{left} of {len(pods)} pods evicted, {len(pods) - left} exempt because of a matching toleration"
         return Evidence(holds=True, detail=detail)
 
 
@@ -181,7 +181,8 @@ def _remove_taint(node: Json, undo: Json) -> UndoPatch:
     if index is None:
         return replace(
             release,
-            summary=f"another user or controller removed or changed the taint, so it was left as is{release.summary}",
+            summary="the taint was not reverted because another user or controller had already changed or removed "
+            f"it{release.summary}",
         )
     path = "/spec/taints" if len(taints) == 1 else f"/spec/taints/{index}"
     unchanged = {"op": "test", "path": f"/spec/taints/{index}", "value": taints[index]}

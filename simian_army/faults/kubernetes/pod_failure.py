@@ -37,7 +37,7 @@ class PodFailure(KubernetesFault):
     restores = ("spec.containers",)
     params = {
         "container": Param(str, "container whose image is replaced; defaults to all containers except init containers"),
-        "image": Param(str, "replacement container image; defaults to one that does not exist", default=MISSING_IMAGE),
+        "image": Param(str, "replacement container image; defaults to a nonexistent image", default=MISSING_IMAGE),
     }
     undo = {
         "images": "the original image of each changed container, by container name",
@@ -70,7 +70,7 @@ class PodFailure(KubernetesFault):
             raise Refused(f"{fault.target} has no container named {wanted}; available: {', '.join(containers)}")
         images = {name: str(container.get("image")) for name, container in chosen.items()}
         if image in images.values():
-            raise Refused(f"a container in {fault.target} already has the image {image}; choose a different `image`")
+            raise Refused(f"a container in {fault.target} already uses the image {image}; choose a different `image`")
         for container in chosen.values():
             expect_restarted(fault, pod["spec"], container)
         restarts = {

@@ -52,7 +52,8 @@ class RunCommand(MomentaryFault):
         """Check that ``argv`` is not empty and has no empty arguments."""
         if not fault.params["argv"] or not all(fault.params["argv"]):
             raise Refused(
-                f"{fault.kind}: argv is {fault.params['argv']!r}; use one or more non-empty strings, such as [sync]"
+                f"{fault.kind}: `argv` must be a list of one or more non-empty strings, such as [sync], got "
+                f"{fault.params['argv']!r}"
             )
 
     def prepare(self, fault: Fault) -> Json | None:
@@ -77,7 +78,5 @@ class RunCommand(MomentaryFault):
     def observe(self, fault: Fault) -> Evidence:
         result = self._results.get(fault.target.id)
         if result is None:
-            return Evidence(
-                holds=False, detail="the command was run by another process, so its result is not available"
-            )
-        return Evidence(result.code == 0, f"the command was run: {result.detail}")
+            return Evidence(holds=False, detail="the result is available only to the process that ran the command")
+        return Evidence(result.code == 0, f"the command ran: {result.detail}")

@@ -79,7 +79,8 @@ class ScaleDown(FieldFault):
         new_replicas = wanted.of(replicas)
         if new_replicas >= replicas:
             raise Refused(
-                f"{fault.target} has nothing to scale down (current replicas: {replicas}, requested: {new_replicas})"
+                f"{fault.target} is already at or below the requested replica count (current: {replicas}, requested: "
+                f"{new_replicas})"
             )
         _expect_kept_claims(fault, workload)
         self._expect_no_autoscaler(fault, new_replicas)

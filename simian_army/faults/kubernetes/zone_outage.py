@@ -62,8 +62,8 @@ class ZoneOutage(KubernetesFault):
         "zone": "the name of the zone",
         "struck": "the target's identifier, used to verify the signature of the fault's annotation",
         "bearers": "the UIDs of all nodes that the fault cordons and annotates",
-        "annotated": "the nodes that already had each autoscaler annotation before the fault, "
-        "as indexes into the node list (`bearers`)",
+        "annotated": "for each autoscaler annotation, the nodes that had it before the fault (as indexes into "
+        "`bearers`)",
     }
     permissions = NodeDrain.permissions
     cluster_permissions = NodeDrain.cluster_permissions
@@ -139,7 +139,7 @@ class ZoneOutage(KubernetesFault):
         uids = undo.get(MARKED_OBJECTS, [fault.target.id])
         nodes = self._existing_nodes(uids)
         if not nodes:
-            return Evidence(holds=True, detail="all affected nodes have been deleted")
+            return Evidence(holds=True, detail="the affected nodes no longer exist")
         results = uncordon_nodes(self.port, [(node, mark, undo) for node in nodes])
         failed = [f"{node}: {result.detail}" for node, result in zip(nodes, results, strict=True) if not result.holds]
         if failed:

@@ -43,7 +43,7 @@ class ProxyLatency(Value):
     replaces: ClassVar[bool] = False
     unavailable: ClassVar[str] = "nobody"
     restores: ClassVar[tuple[str, ...]] = ("toxics", "enabled")
-    without_agent: ClassVar[str] = "the fault stays active until you revert it, or restart the agent or toxiproxy"
+    without_agent: ClassVar[str] = "the fault stays active until you revert it, restart the agent, or restart toxiproxy"
     params: ClassVar[Params] = PARAMS
     undo: ClassVar[Mapping[str, str]] = {"toxics": "the names of the toxics that the proxy had before the fault"}
     permissions: ClassVar[tuple[tuple[str, ...], ...]] = ()
@@ -151,9 +151,9 @@ def _changes(fault: Fault, after: Json) -> list[str]:
     before, now = set((fault.undo or {}).get("toxics", ())), set(_names(after))
     changes = []
     if now - before:
-        changes.append(f"kept the toxics that another client added: {', '.join(sorted(now - before))}")
+        changes.append(f"toxics added by another client were left in place: {', '.join(sorted(now - before))}")
     if before - now:
         changes.append(f"toxics removed by another client: {', '.join(sorted(before - now))}")
     if not after["enabled"]:
-        changes.append("the proxy was disabled by another client, and was left disabled")
+        changes.append("another client disabled the proxy, and the revert did not re-enable it")
     return changes

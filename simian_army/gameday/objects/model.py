@@ -58,7 +58,7 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
     fleet: Annotated[str, Meta(description="The Simian Army installation (fleet) that manages this object.")] = ""
     phase: Annotated[Phase | None, Meta(description="The current phase. `Waiting` requires user action.")] = None
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""
-    dry_run: Annotated[bool, Meta(description="Whether this is a dry run, which changes nothing.")] = False
+    dry_run: Annotated[bool, Meta(description="Whether this is a dry run. A dry run makes no changes.")] = False
     result: Annotated[str, Meta(description="The result: passed, failed, inconclusive or not tested.")] = ""
     day: Annotated[str, Meta(description="The ID of this GameDay's most recent run.")] = ""
     step: Annotated[str, Meta(description="Progress through the steps, such as 2/5.")] = ""

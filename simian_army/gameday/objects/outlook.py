@@ -108,7 +108,7 @@ def _by_itself(spec: Spec, known: Known, past: Status, before: Status, now: date
         return Status(day=past.day), DueDay(timestamp(at), spec.first, is_attended=any(step.ask for step in spec.steps))
     if spec.schedule:
         missed = f"The run scheduled for {timestamp(known.missed)} could not start in time." if known.missed else ""
-        message = " ".join(filter(None, (past.message, missed))) or "Waiting for the next scheduled time."
+        message = " ".join(filter(None, (past.message, missed))) or "Waiting for the next scheduled run."
         return replace(past, phase="Scheduled", message=message, next_time=timestamp(at)), None
     if past.result:
         return past, None

@@ -37,10 +37,10 @@ NOT_TESTED = "not tested"
 DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
     "the GameDay object was deleted",
     "the GameDay spec was changed",
-    "the GameDay object was annotated with the `stop` command",
+    "a stop was requested through an annotation on the GameDay object",
     "the time limit (game_day_objects.longest) was exceeded",
     "the GameDay object cannot be read",
-    "another Simian Army installation has claimed the GameDay object",
+    "another Simian Army installation is handling the GameDay object",
 )
 """The reasons for which the agent stops a game day on its own.
 
@@ -159,7 +159,7 @@ def _progress(day: GameDayProgress, steps: tuple[StepStatus, ...]) -> tuple[Phas
     if day.stopped:
         return "Running", "The game day was stopped, and its faults are being reverted."
     if wait and wait.what == FOR_TIME:
-        return "Running", f"Step {coming} starts after a pause, at {timestamp(wait.until)}."
+        return "Running", f"Step {coming} starts at {timestamp(wait.until)}, after a pause."
     if wait and wait.what == FOR_PERSON:
         return (
             "Waiting",
@@ -168,7 +168,7 @@ def _progress(day: GameDayProgress, steps: tuple[StepStatus, ...]) -> tuple[Phas
     if wait:
         return (
             "Waiting",
-            f"Fault injection is halted. When the halt ends, step {coming} will wait for the `go-on` command.",
+            f"Fault injection is halted. After the halt is lifted, send the `go-on` command to start step {coming}.",
         )
     if day.current and day.step(day.current).is_running:
         return "Running", f"Step {day.current} is running. {steps[day.current - 1].message}"

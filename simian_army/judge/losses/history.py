@@ -44,7 +44,10 @@ class Change(Value, array_like=True):
     def __post_init__(self) -> None:
         is_ordered = -FURTHEST <= self.low <= self.typical <= self.high <= FURTHEST
         if not is_ordered or (self.kind == "ratio" and self.low <= 0):
-            raise ValueError(f"invalid {self.kind}: estimate {self.typical}, interval {self.low} to {self.high}")
+            raise ValueError(
+                f"invalid metric change ({self.kind}): estimate {self.typical}, confidence interval {self.low} to "
+                f"{self.high}"
+            )
 
 
 class Entry(Value):
@@ -137,7 +140,7 @@ def chain_to(release: str, history: History) -> Chain:
         return Chain(good, entries[names.index(good) :], is_good=True)
     unknown = f"no recorded comparisons link that release to {names[0]}"
     if history.good:
-        return Chain(names[0], entries, gap=f"{history.good[-1]} was marked as good, but {unknown}")
+        return Chain(names[0], entries, gap=f"{history.good[-1]} was marked as a known-good release, but {unknown}")
     if history.entries and history.entries[0].old not in names:
         return Chain(names[0], entries, gap=f"{history.entries[0].old} is the oldest known release, but {unknown}")
     return Chain(names[0], entries)

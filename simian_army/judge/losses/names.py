@@ -24,8 +24,8 @@ Names such as ``web-canary`` and ``web-stable`` are reused in every rollout, so 
 """
 
 AGAIN = (
-    "these two releases were compared before, so this result replaces an earlier one; "
-    "if this is a new release, name it with --release NAME"
+    "these two releases have already been compared, so this result replaces the earlier one; if you are testing a "
+    "new release, name it with --release NAME"
 )
 
 _WORD = re.compile(r"[a-z]+|[0-9]+")
@@ -89,8 +89,8 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     if has_stayed:
         return Names(new, last.new, notes)
     rolled_back = (
-        f"assuming that {last.new} was rolled back, because it did not pass; "
-        "if it is still deployed, pass it with --previous"
+        f"{last.new} did not pass, so it is assumed to have been rolled back; if it is still deployed, specify it "
+        "with --previous"
     )
     return Names(new, last.old, (*notes, release_text(rolled_back)))
 
@@ -150,8 +150,8 @@ def _why_numbered(group: str, name: str, last: Entry | None, *, is_repeated: boo
     again = ""
     if last and last.new == name:
         why = "used some of the same samples" if is_repeated else "did not pass"
-        again = f", replacing the last comparison, which {why}"
+        again = f"; this comparison replaces the previous one, which {why}"
     return (
-        f"{group} is a generic name, so the new release is stored as {name}{again}; "
-        "to name it yourself, use --release NAME"
+        f"{group} is too generic to use as a release name, so the new release is stored as {name}{again}; to choose a "
+        "name, use --release NAME"
     )

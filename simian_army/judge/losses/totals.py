@@ -90,7 +90,7 @@ class Losses(Value):
 
     @property
     def summary(self) -> str:
-        """A one-line summary of what was compared, such as ``v5 compared with the baseline v2, over 3 releases``."""
+        """Return a heading that names the baseline, the new release and the number of releases between them."""
         new, baseline = release_text(self.new), release_text(self.baseline)
         if not self.releases:
             return (
@@ -98,7 +98,7 @@ class Losses(Value):
             )
         which = " (marked as good)" if self.is_good else ""
         count = f"{len(self.releases)} release{'' if len(self.releases) == 1 else 's'}"
-        return f"{new} compared with the baseline {baseline}{which}, over {count}"
+        return f"Cumulative change over {count}, from the baseline {baseline}{which} to {new}"
 
 
 class Totals(Value):
@@ -256,13 +256,21 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
     past_since = entries[-past].new if past and status == "harmed" else ""
     point = _point(metric, entries[-1].new, found)
     typical, low, high = (difference_text(metric, value) for value in (point.difference, point.low, point.high))
-    parts = [f"{typical} since {since} ({low} to {high}); up to {allowed_text(metric)} is allowed"]
+    parts = [
+        (
+            f"{typical} since {since} (confidence interval: {low} to {high}); the maximum allowed change is "
+            f"{allowed_text(metric)}"
+        )
+    ]
     if past_since:
         parts.append(f"over the threshold since {past_since}")
     if status == "inconclusive" and found.low > allowed:
         parts.append("this may be due to chance: comparing several metrics makes false positives more likely")
     if since != chain.baseline:
-        parts.append(f"changes up to {since} are not counted, because that release has no usable data for this metric")
+        parts.append(
+            f"the total includes only changes made after release {since}, because that release's comparison has no "
+            "usable data for this metric"
+        )
     reason = release_text("; ".join(parts))
     loss = Loss(metric.name, status, reason, since, point.difference, point.low, point.high, past_since)
     return _Total(loss, is_fatal)
@@ -281,7 +289,7 @@ def _with_losses(own: Judgement, metrics: Sequence[Metric], totals: Sequence[_To
     reason = (
         found.reason
         if is_named
-        else f"{found.reason}; {len(added)} of the metrics regressed cumulatively over several releases"
+        else f"{found.reason}; regressions have accumulated over several releases in {len(added)} of the metrics"
     )
     return replace(own, verdict=found.verdict, reason=reason, score=min(own.score, found.score))
 

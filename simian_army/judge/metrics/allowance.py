@@ -10,7 +10,7 @@ from simian_army.core.values import Value
 from simian_army.judge.model import Metric, Role
 
 _ALLOWANCE = r"([+-]?)([0-9]{1,15}(?:\.[0-9]{1,15})?)\s*(%?)"
-EXAMPLES = "use 10% for an increase, -10% for a decrease, or an absolute amount such as 0.005"
+EXAMPLES = "use a value such as 10% (allowed increase), -10% (allowed decrease) or 0.005 (absolute amount)"
 
 
 _TIMES = r"([0-9]{1,15}(?:\.[0-9]{1,15})?)\s*x?"
@@ -52,9 +52,14 @@ class Allowance(Value):
             raise ValueError(f"{quoted(value)} is not a valid threshold: {EXAMPLES}")
         allowance = cls(float(match[1] + match[2]), bool(match[3]))
         if not allowance.number:
-            raise ValueError(f"a threshold of {quoted(value)} would treat any noise as a regression: {EXAMPLES}")
+            raise ValueError(
+                f"with a threshold of {quoted(value)}, even random noise would count as a regression: {EXAMPLES}"
+            )
         if allowance.percent and allowance.number <= -100:
-            raise ValueError(f"a threshold of {quoted(value)} would allow any decrease: {EXAMPLES}")
+            raise ValueError(
+                f"a threshold of {quoted(value)} can never be exceeded, because it allows a decrease of 100% or more: "
+                f"{EXAMPLES}"
+            )
         return allowance
 
     def metric(self, name: str, role: Role) -> Metric:

@@ -57,10 +57,10 @@ def refuse_counter(
         return
     if all(_rises(values) >= ENOUGH and _is_whole(values) for values in groups):
         fix = (
-            "compare its rate() instead. If it is actually a gauge, divide it by 1e6 to bypass this check, which "
-            "applies only to whole numbers"
+            "compare its rate() instead. This check applies only to whole numbers, so if the metric is actually a "
+            "gauge, divide it by 1e6 to bypass the check"
         )
-        raise UsageError(f"{name} looks like a counter, so its value depends on uptime: {fix}")
+        raise UsageError(f"{name} looks like a cumulative counter, so its raw values cannot be compared: {fix}")
     if counter := find_counter():
         fix = f"compare rate({counter}{{...}}[1m]) instead"
         raise UsageError(f"{name} reads the counter {counter}, which resets to 0 when a process restarts: {fix}")

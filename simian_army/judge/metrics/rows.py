@@ -26,7 +26,7 @@ MAX_BYTES = 256 << 20
 MAX_TITLE_LINES = 20
 
 _ARCHIVES = {
-    b"\x1f\x8b": "is compressed: unpack it with gunzip",
+    b"\x1f\x8b": "is compressed: decompress it with gunzip",
     b"PK\x03\x04": "is a spreadsheet or a ZIP archive: export the data as CSV, or extract the archive",
 }
 _SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[,;\t]*\r?\n', re.IGNORECASE)

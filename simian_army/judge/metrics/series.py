@@ -145,7 +145,7 @@ def _is_grouped(query: str, series: Sequence[str]) -> bool:
 
 
 def _too_many(series: ByLabels) -> str:
-    fix = "aggregate the series with max(), or with max by (path) to get one series per path"
+    fix = "aggregate the series with `max()`, or use `max by (path)` to get one series per path"
     return (
         f"the query returns {len(series)} series (such as {next(iter(series))}), and their labels do not match "
         f"between the two groups: {fix}"

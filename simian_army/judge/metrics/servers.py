@@ -47,7 +47,9 @@ def server_of(url: str, clock: Clock, headers: Sequence[str] = (), sigv4: str = 
 def _parse_header(text: str) -> tuple[str, str]:
     name, colon, value = (part.strip() for part in text.partition(":"))
     if not colon or not value or not _HEADER_NAME.fullmatch(name) or not (text.isascii() and text.isprintable()):
-        raise UsageError("invalid --header (value hidden): use NAME: VALUE, such as 'X-Scope-OrgID: shop'")
+        raise UsageError(
+            "invalid --header (value redacted): use the format 'NAME: VALUE', such as 'X-Scope-OrgID: shop'"
+        )
     return name, value
 
 

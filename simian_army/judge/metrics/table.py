@@ -129,7 +129,10 @@ def _reject_mixed_series(name: str, column: Sequence[tuple[str, float, str]]) ->
     for place, time, cell in column:
         first = seen.setdefault(0 if name.lower() in METRIC_NAMES else time, cell)
         if cell != first:
-            found = f"the rows mix several series ({quoted(first)} and {quoted(cell)} in the column {quoted(name)})"
+            found = (
+                f"the rows contain more than one time series (column {quoted(name)} has both {quoted(first)} and "
+                f"{quoted(cell)})"
+            )
             raise UsageError(
                 f"{place}: {found}; give each series its own column, or remove this column to average the series"
             )

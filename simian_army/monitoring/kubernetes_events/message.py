@@ -115,7 +115,10 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
             until = f" until {fault.deadline:%Y-%m-%d %H:%M:%S} UTC" if fault.is_held else ""
             return "FaultInjected", f"This is a test by Simian Army: {what}{until}"
         case Phase.STUCK:
-            return "FaultStuck", f"A fault injected by Simian Army ({what}) could not be reverted yet: {detail}"
+            return (
+                "FaultStuck",
+                f"Simian Army has not yet been able to revert a fault that it injected ({what}): {detail}",
+            )
         case Phase.UNKNOWN:
             return "FaultUnknown", f"A Simian Army test ({what}) may or may not have taken effect: {detail}"
     if fault.early or EndData.of(event).is_forced:

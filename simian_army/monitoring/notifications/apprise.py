@@ -33,7 +33,7 @@ class AppriseNotifier:
             raise ValueError('urls: expected a list, such as ["${env:SLACK_URL}"]')
         for number, url in enumerate(urls):
             if not _URL.fullmatch(url):
-                raise ValueError(f"urls[{number}] is not a valid URL (redacted here); use a URL such as slack://...")
+                raise ValueError(f"urls[{number}] is not a valid URL (value redacted); use a URL such as slack://...")
         self._urls = tuple(urls)
         self._loaded_services: list[Any] | None = None
         self._last_notice: Notice | None = None
@@ -44,7 +44,7 @@ class AppriseNotifier:
 
     def wrong(self) -> list[tuple[str, str, str]]:
         """Return the configuration key, the problem and a suggested fix for each URL that Apprise cannot parse."""
-        problem = "the URL (redacted here) names an unknown service, or is missing a required part"
+        problem = "the URL (not shown) is incomplete or refers to an unknown service"
         suggestion = "see the Apprise documentation for the URL format"
         services = enumerate(self._services())
         return [(f"urls[{number}]", problem, suggestion) for number, service in services if service is None]

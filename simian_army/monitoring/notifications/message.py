@@ -54,7 +54,7 @@ NEXT_STEPS = {
         "new faults on this workload are blocked until you analyse the run with `simian analyse {run}{config}`. "
         "To see what happened, use `simian audit --run {run}{config}`."
     ),
-    Phase.PENDING: "approve the fault with `{approve}`. `simian status{config}` lists all pending approvals.",
+    Phase.PENDING: "approve the fault with `{approve}`. To list all pending approvals, run `simian status{config}`.",
     Phase.ANALYSED: (
         "faults are allowed on this workload again, unless another failed run still blocks it. `simian audit --run "
         "{run}{config}` shows the analysis."
@@ -65,7 +65,7 @@ NEXT_STEPS = {
         "halt, run `simian resume --reason TEXT{config}`. If other halts remain, the command lists them."
     ),
     Phase.RESUMED: "scheduled runs will resume, unless another halt is in effect; see `simian status{config}`.",
-    Phase.COMPARED: "`simian audit --phase compared{config}` lists the earlier comparisons.",
+    Phase.COMPARED: "run `simian audit --phase compared{config}` to list previous comparisons.",
 }
 
 
@@ -124,7 +124,7 @@ def _headline(event: AuditEvent) -> str:
         case Phase.FOUND | Phase.CHANGED:
             return _finding_headline(event, target)
     later = (
-        f" is waiting for approval until {PendingData.of(event).until.isoformat()}"
+        f" is waiting for approval (the request expires at {PendingData.of(event).until.isoformat()})"
         if event.phase is Phase.PENDING
         else ""
     )
@@ -197,7 +197,7 @@ def _next_step(event: AuditEvent) -> str:
 def _how_to_spare(workloads: Sequence[AnnouncedWorkloadRow]) -> str:
     """Return instructions for excluding each workload from faults on the day of an announced run."""
     lines = [
-        f"to exclude {plain(workload.name)} from faults on the day of the run: `{workload.spare}`"
+        f"to exclude {plain(workload.name)} from faults on the day of the run, use `{workload.spare}`"
         for workload in workloads[:MAX_COMMANDS]
         if _COMMAND.fullmatch(workload.spare)
     ]

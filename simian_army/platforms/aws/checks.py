@@ -95,7 +95,7 @@ class Checks(Value):
             except SimianError as error:
                 yield Evidence(holds=False, detail=str(error))
                 continue
-            yield Evidence(holds=True, detail=f"account {caller.account}: logged in as {caller.arn}")
+            yield Evidence(holds=True, detail=f"account {caller.account}: authenticated as {caller.arn}")
             region_clients += [RegionClient(login, region) for region in lists.settings.regions]
         for region_client in region_clients:
             yield from _check_reads(region_client, selectors)
@@ -186,11 +186,7 @@ def _check_changes(
         yield result
     untried = [action for action in actions if action not in tried]
     if untried:
-        why = (
-            "no instance is available to test the permission on"
-            if {*untried} & {*DRY, *NEED_INSTANCE}
-            else "the action does not support dry runs"
-        )
+        why = "there is no instance to test with" if {*untried} & {*DRY, *NEED_INSTANCE} else "no dry run is available"
         yield Evidence(holds=True, detail=f"{region_client.scope}: not tested ({why}): {', '.join(untried)}")
 
 

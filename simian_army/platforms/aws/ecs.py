@@ -154,7 +154,7 @@ def deployment_under_way(service: Json) -> str:
     if len(sets) > 1:
         return f"the service has {len(sets)} task sets"
     if len(deployments) > 1:
-        return f"the service has {len(deployments)} deployments"
+        return f"the service has {len(deployments)} concurrent deployments"
     return next(
         (f"{each['id']} is IN_PROGRESS" for each in deployments if each.get("rolloutState") == "IN_PROGRESS"), ""
     )

@@ -28,7 +28,7 @@ def service_health(cluster: ecs.Cluster, name: str) -> Health:
         whole=len(serving) >= wanted,
         ready=len(serving),
         wanted=wanted,
-        detail=f"{len(serving)} of {wanted} tasks of {group} are healthy{unserved}",
+        detail=f"{len(serving)} of {wanted} tasks in {group} are healthy{unserved}",
         moving=deploying and f"a deployment is in progress ({deploying})",
         up=frozenset(task["taskArn"] for task in serving),
     )

@@ -61,10 +61,10 @@ class AwsSettings:
                 Mistake("simian.yaml", 0, "platforms.aws.regions", "no regions are set", "for example, [eu-west-1]")
             )
         if ACCOUNT in self.role and not self.accounts:
-            why = "required when the role contains {account}"
+            why = "required when `role` contains the {account} placeholder"
             mistakes.append(Mistake("simian.yaml", 0, "platforms.aws.accounts", why, "list the account IDs"))
         if len(self.accounts) > 1 and ACCOUNT not in self.role:
-            why = "with multiple accounts, the role must contain the {account} placeholder"
+            why = "when several accounts are listed, the role ARN must contain the {account} placeholder"
             fix = "set it to arn:aws:iam::{account}:role/NAME"
             mistakes.append(Mistake("simian.yaml", 0, "platforms.aws.role", why, fix))
         if mistakes:

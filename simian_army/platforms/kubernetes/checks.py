@@ -41,7 +41,7 @@ _WITHOUT = {
     "events": "no Kubernetes Events are created for faults",
     "pods": "reports will not show the exit codes of evicted pods",
     "services": "workloads that call an affected Service are not monitored, and `traffic: true` has no effect",
-    "configmaps": "clients that get an affected Service's address only from a ConfigMap are not monitored",
+    "configmaps": "clients of an affected Service are not monitored if they reference it only through a ConfigMap",
     "get configmaps": "a rollback cannot check that the ConfigMaps required by the earlier revision still exist",
 }
 """The consequence of each missing optional permission. Keys are a resource, or a verb and a resource."""
@@ -94,12 +94,14 @@ class Checks(Value):
                 yield Evidence(holds=True, detail=f"the CRD {name} is installed")
             elif len(missing) < len(kinds):
                 yield Evidence(
-                    holds=True, detail=f"the CRD {name} is not installed, so no monkey can target its objects"
+                    holds=True,
+                    detail=f"the CRD {name} is not installed, so monkeys cannot target resources of that kind",
                 )
             else:
                 fix = "install the CRD, or choose another fault"
                 yield Evidence(
-                    holds=False, detail=f"the CRD {name} is not installed, so no monkey can target its objects; {fix}"
+                    holds=False,
+                    detail=f"the CRD {name} is not installed, so monkeys cannot target resources of that kind; {fix}",
                 )
 
     def _is_installed(self, kind: Kind) -> bool:

@@ -203,7 +203,7 @@ def _budgets(found: Sequence[Json], workload: LimitedWorkload, ready: int | None
         return [_budget(name, budget, workload, ready) for name, budget in selecting]
     names = " and ".join(name for name, _ in selecting)
     reason = "the eviction API refuses to evict a pod covered by more than one PodDisruptionBudget"
-    fix = Fix("other", f"change the selectors so that only one of {names} matches the pod")
+    fix = Fix("other", f"change the selectors of {names} so that only one of them matches the pod")
     return [Floor(names, 0, f"{names} select the same pod, and {reason}", fix)]
 
 

@@ -52,7 +52,10 @@ def _statefulset(workload: Json) -> str:
         return ""
     new, wanted = _number(workload, "status.updatedReplicas"), _number(workload, "spec.replicas")
     if at(workload, "spec.updateStrategy.type") == "OnDelete":
-        return f"a deleted pod would be recreated at revision {after} (OnDelete strategy; {new} of {wanted} updated)"
+        return (
+            f"a deleted pod would be recreated at revision {after} (the update strategy is OnDelete, and {new} of "
+            f"{wanted} pods are updated)"
+        )
     partition = _number(workload, "spec.updateStrategy.rollingUpdate.partition")
     if partition and new >= wanted - partition:
         return ""  # the rollout ends at the partition: a killed pod comes back with the old revision

@@ -89,7 +89,7 @@ class PolicyResults(Struct):
         query = (("labelSelector", f"{MANAGED_BY}!={SOURCE}"),)
         found = [lists.collect(Call("list", kind, scope, query=query), self._broken) for kind in kinds]
         if lists.unreadable:
-            raise PlatformError(f"cannot read the metadata of {lists.unreadable} of the policy reports")
+            raise PlatformError(f"{lists.unreadable} of the policy reports had unreadable metadata")
         return [violation for reports in found for violations in reports for violation in violations]
 
     def _broken(self, entry: Entry) -> list[PolicyViolation]:

@@ -131,7 +131,7 @@ class MetadataDecoder:
         repeated = self._repeated_fields(data, at, end)
         name, uid = fields[_NAME], fields[_UID]
         if not 0 < len(name) <= MAX_NAME or not uid:
-            raise ValueError("an object has an invalid name or no UID")
+            raise ValueError("an object's name is invalid or its UID is missing")
         meta = Meta(
             name.decode(),
             uid.decode(),

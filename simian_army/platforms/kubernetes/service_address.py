@@ -72,7 +72,8 @@ def address_of(workload: Json, services: Iterable[Json]) -> ServiceAddress | Rea
             path = annotated_path(workload, service)
             if path and not is_path(path):
                 return Reason(
-                    Code.INVALID_PATH, f"the annotation {REQUEST} must be a URL path such as /products, with no query"
+                    Code.INVALID_PATH,
+                    f"the annotation {REQUEST} must be a URL path such as /products, without a query string",
                 )
             return ServiceAddress(f"{at(service, 'metadata.namespace')}/{_name(service)}", ip, port, path)
     return Reason(Code.NO_SERVICE, "the workload has no Service with both a cluster IP and a TCP port")

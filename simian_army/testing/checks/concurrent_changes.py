@@ -62,7 +62,7 @@ def check_mark_forged(harness: FaultHarness) -> None:
     """A mark with an invalid signature is ignored, and `inject` never overwrites an existing mark."""
     held = _inject(harness)
     harness.world.forge(held.fault.target, _forge(held.mark))
-    _revert(harness, held, "the fault mark was forged", unmarked=False)
+    _revert(harness, held, "the fault's annotation or tag was forged", unmarked=False)
     _expect_marks_kept(harness)
 
 
@@ -79,7 +79,9 @@ def _expect_marks_kept(harness: FaultHarness) -> None:
         harness.kind().inject(fault, harness.mark(fault, "others2345"))
     except SimianError:
         expect_unchanged(
-            before, harness.world.look(), "inject() rejected a target that was already marked with a fault, but still"
+            before,
+            harness.world.look(),
+            "inject() rejected a target that already had another fault's annotation or tag, but still",
         )
     kept = [mark for mark in harness.world.marks() if mark in marks]
     expect(kept == marks, "inject() overwrote the annotation or tag of another fault")

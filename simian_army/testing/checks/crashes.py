@@ -112,8 +112,8 @@ def _lose_answer_while_injecting(harness: FaultHarness, watcher: CallWatcher) ->
         refusal = f"{type(result).__name__} ({result})"
         expect(
             not changes,
-            f"{when}: inject() raised {refusal}, which is allowed only if nothing changed, "
-            f"but {'; '.join(changes[:3])}",
+            f"{when}: inject() raised {refusal}. This exception is allowed only if nothing has changed, but the check "
+            f"found these changes: {'; '.join(changes[:3])}",
         )
     if kind.reversible:
         harness.restored(fault, mark, before, when)
@@ -142,7 +142,9 @@ def _result_or_error(method: Callable[[], object], doing: str, watcher: CallWatc
     except SimianError as error:
         return error
     except TooManyCalls:
-        raise Nonconformity(f"while {doing}, {_failed_call(watcher)}: the plug-in retries indefinitely") from None
+        raise Nonconformity(
+            f"while {doing}, {_failed_call(watcher)}: the plug-in kept retrying until it exceeded the call limit"
+        ) from None
     except Exception as error:  # a fault kind may raise anything
         message = f"the plug-in raised {type(error).__name__} ({error}), which is not a SimianError"
         raise Nonconformity(f"while {doing}, {_failed_call(watcher)}: {message}") from error

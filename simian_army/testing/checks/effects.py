@@ -18,9 +18,9 @@ def check_prepare(harness: FaultHarness) -> None:
     fault, kind = harness.fault(), harness.kind()
     before, writes = harness.world.look(), harness.world.writes()
     fault = replace(fault, undo=kind.prepare(fault))
-    expect(harness.world.writes() == writes, "prepare() wrote to the platform, but must be read-only")
+    expect(harness.world.writes() == writes, "prepare() must be read-only, but it wrote to the platform")
     kind.observe(fault)
-    expect(harness.world.writes() == writes, "observe() wrote to the platform, but must be read-only")
+    expect(harness.world.writes() == writes, "observe() must be read-only, but it wrote to the platform")
     expect_unchanged(before, harness.world.look(), "prepare()")
 
 
@@ -38,7 +38,7 @@ def check_write_ahead(harness: FaultHarness) -> None:
         genuine = [target.id for target, found_mark in found if found_mark is not None and found_mark.run == mark.run]
         expect(
             fault.target.id in genuine,
-            "inject() did not write a correctly signed fault mark for the target",
+            "inject() did not mark the target with a correctly signed annotation or tag",
         )
         known = fault if source == "record" else replace(fault, params={}, undo=dict(mark.undo))
         harness.restored(known, mark, before, f"using only the {source}")

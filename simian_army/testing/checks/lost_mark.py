@@ -22,9 +22,9 @@ def check_mark_lost(harness: FaultHarness) -> None:
         left = _left_after_success(harness)
     if left:
         warn(
-            f"{harness.kind().name}: after the fault's mark was removed, the revert reported success, but "
-            f"{', '.join(left[:5])}. revert() should undo the change, or return holds=False if it cannot be sure that "
-            "the fault caused the change"
+            f"{harness.kind().name}: after the fault's annotation or tag was removed, revert() reported success even "
+            f"though {', '.join(left[:5])}. revert() should undo the change, or return holds=False if it cannot "
+            "confirm that the fault caused the change"
         )
 
 

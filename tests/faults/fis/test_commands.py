@@ -32,7 +32,7 @@ def test_conform_reports_templates_only_in_a_fleet_with_the_fault(
     assert conform(config=file) == 0
     found = printed(capsys)
     assert f"{wrong} warning template-stop-condition: the template has no stop condition" in found
-    assert "template-targets: the template could select resources that did not opt in (targets: a)" in found
+    assert "template-targets: the template could select resources that have not opted in (targets: a)" in found
     assert "3 targets checked: 0 errors, 2 warnings" in found
 
     with failing(account.world.server, "fis:ListExperimentTemplates"):
@@ -53,7 +53,7 @@ def test_check_tries_all_but_the_start_and_the_tags(account: Account, capsys: py
         assert check(config=account.configure()) == 1
     found = printed(capsys)
     assert "add the action fis:StopExperiment to the IAM policy" in found
-    assert "(the action does not support dry runs): fis:StartExperiment, fis:TagResource, fis:UntagResource " in found
+    assert "(no dry run is available): fis:StartExperiment, fis:TagResource, fis:UntagResource " in found
     assert "1 problem" in found
 
 
@@ -67,6 +67,6 @@ def test_database_permissions_are_optional(account: Account, capsys: pytest.Capt
 def test_a_template_has_an_age_and_the_printed_command_opts_it_out(account: Account) -> None:
     template = account.template(stress("web"))
     with account.app(safety="{min_age: 1h}") as app:
-        assert " s old, and safety.min_age is 1 h" in denials(account.run(app))["min-age"]
+        assert " s old; the minimum age (safety.min_age) is 1 h" in denials(account.run(app))["min-age"]
         run_aws(account.world, never(only(app.platforms["aws"], Selector(KIND)), CommandBuilder()))
     assert account.tags(template)["simian-army/opt-out"] == "true"

@@ -81,7 +81,7 @@ def changed(base: Step, action: dict[str, Any] | None = None, **target: Any) -> 
         ),
         ([stress("web")], {"stopConditions": [{"source": "none"}]}, "no stop condition"),
         ([stress("web")], {"experimentOptions": {"accountTargeting": "multi-account"}}, "multi-account"),
-        ([tagged("eks:pod-delete", "aws:eks:pod", "web")], {}, "aws:eks:pod, which cannot be checked for opt-in"),
+        ([tagged("eks:pod-delete", "aws:eks:pod", "web")], {}, "aws:eks:pod, so its opt-in status cannot be checked"),
         ([tagged("fis:inject-api-internal-error", fis.ROLE, "web")], {}, "list the roles in resourceArns"),
         ([({"actionId": "aws:ssm:start-automation-execution"}, {})], {}, "has no target"),
         ([({"actionId": "aws:fis:wait", "parameters": MINUTE}, {})], {}, "only wait or check alarms"),
@@ -142,7 +142,7 @@ def test_an_experiment_of_the_same_template_must_have_ended(ask: Questions) -> N
 @pytest.mark.parametrize(
     ("tag", "reason"),
     [
-        ("simian-army/opt-out", "blast-radius: the fault also affects 2 other targets, and 1 of them did not opt in"),
+        ("simian-army/opt-out", "blast-radius: the fault also affects 2 other targets, 1 of which did not opt in"),
         ("eks:cluster-name", "a Kubernetes node"),
         ("simian-army/held", "already has an active fault"),
     ],
@@ -188,7 +188,7 @@ def test_the_quorum_counts_what_fis_may_stop_and_not_what_it_only_burdens(ask: Q
     assert ask.denial(tagged("ec2:reboot-instances", fis.INSTANCE, "web", "COUNT(1)"), stress("api")) == ""
     assert ask.denial(tagged("ec2:reboot-instances", fis.INSTANCE, "web", "PERCENT(50)")) == ""
     twice = [tagged("ec2:reboot-instances", fis.INSTANCE, "web", "COUNT(1)")] * 2
-    assert "this fault stops 2 of 3 instances" in ask.denial(*twice)
+    assert "this fault would stop 2 of 3 instances" in ask.denial(*twice)
     assert "quorum: 3 of 3 instances" in ask.denial(tagged("ec2:reboot-instances", fis.INSTANCE, "web"))
 
 
@@ -245,7 +245,7 @@ def test_a_lost_subnet_needs_the_consent_of_all_that_is_in_it(ask: Questions) ->
     assert "the group has no other instance (safety.quorum.spare_lone)" in ask.denial(zone_a)
     ask.world.tag(name, {"simian-army/group": ""})
     assert ask.denial(zone_a) == ""
-    assert "1 of them did not opt in" in ask.denial(cut("lost", "COUNT(1)"))
+    assert "1 of which did not opt in" in ask.denial(cut("lost", "COUNT(1)"))
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,7 @@ def test_six_releases_that_each_pass_alone_fail_before_the_end_until_one_is_name
     ]
     assert verdict.startswith("fail: latency: cumulative regression of +1") and " since v0 " in verdict
     assert release(3, *shlex.split(advice.split("`")[1])).returncode == PASS
-    assert "v4 compared with the baseline v3 (marked as good), over 1 release" in release(4).stdout
+    assert "Cumulative change over 1 release, from the baseline v3 (marked as good) to v4" in release(4).stdout
 
 
 def test_json_and_pages_have_the_line_over_the_releases_also_if_these_have_no_names(tmp_path: Path) -> None:

@@ -68,7 +68,8 @@ def test_it_keeps_100_releases_and_says_that_the_good_one_is_before_them(store: 
     for number in range(1, 104):
         store.add(entry(number))
     chain = chain_to("v103", store.read())
-    assert (chain.baseline, len(chain.entries), chain.gap.startswith("v0 was marked as good, but")) == ("v3", 100, True)
+    assert (chain.baseline, len(chain.entries)) == ("v3", 100)
+    assert chain.gap.startswith("v0 was marked as a known-good release, but")
 
 
 def test_of_thousands_of_metrics_fewer_releases_are_kept() -> None:

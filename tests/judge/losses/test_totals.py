@@ -136,7 +136,7 @@ def test_the_same_pair_judged_again_replaces_its_entry() -> None:
     pipeline = Pipeline()
     pipeline.release(2, latency=1.05)
     again = pipeline.judge("v1", "v0", latency=0.9)
-    assert "this result replaces an earlier one" in losses(again).notes[0]
+    assert "this result replaces the earlier one" in losses(again).notes[0]
     assert loss(pipeline.judge("v3", "v2", latency=1)).difference == pytest.approx(0.9 * 1.05, abs=0.02)
     assert len(pipeline.history.entries) == 3
 
@@ -178,8 +178,8 @@ def test_a_metric_that_is_new_or_had_no_data_says_how_far_back_it_is_known() -> 
         ("v2", "ok"),
         ("", "missing"),
     ]
-    assert "changes up to" in loss(last).reason
-    assert "are not counted" in loss(last).reason
+    assert "changes made after release" in loss(last).reason
+    assert "the total includes only" in loss(last).reason
     assert losses(last).notes == (
         "these metrics are new or have gaps, so they cannot be compared with v0: latency, cpu, queue",
     )
@@ -202,7 +202,7 @@ def test_a_release_that_is_named_good_passes_and_later_ones_count_from_it() -> N
     assert pipeline.judge("v3", "v2", Naming(good="v3"), latency=1.05).judgement.verdict == "pass"
     later = pipeline.release(3, first=4, latency=1.05)
     assert verdicts(later) == ["pass", "pass", "fail"]
-    assert losses(later[-1]).summary == "v6 compared with the baseline v3 (marked as good), over 3 releases"
+    assert losses(later[-1]).summary == "Cumulative change over 3 releases, from the baseline v3 (marked as good) to v6"
 
 
 def test_the_release_that_was_named_good_last_is_the_baseline_unless_it_was_taken_back() -> None:
@@ -221,7 +221,8 @@ def test_a_commit_is_shown_by_its_first_digits_and_can_be_named_by_them() -> Non
     pipeline, commits = Pipeline(), [digit * 40 for digit in "abc"]
     pipeline.judge(commits[1], commits[0], latency=1)
     found = losses(pipeline.judge(commits[2], commits[1], Naming(good="bbbbbbbb"), latency=1))
-    assert (found.baseline, found.summary.split()[:6:5]) == (commits[1], ["cccccccc", "bbbbbbbb"])
+    assert found.baseline == commits[1]
+    assert found.summary.endswith("from the baseline bbbbbbbb (marked as good) to cccccccc")
     assert losses(pipeline.judge("canary", "stable", Naming("v4", "cccccccc"), latency=1)).old == commits[2]
 
 
@@ -230,7 +231,9 @@ def test_a_reason_that_names_another_metric_says_that_losses_count_too() -> None
     pipeline.release(3, **fine, slowly=1.05, at_once=1)
     reason = pipeline.judge("v4", "v3", None, **fine, slowly=1.05, at_once=2).judgement.reason
     assert "but at_once regressed" in reason
-    assert reason.endswith("slowly also regressed; 1 of the metrics regressed cumulatively over several releases")
+    assert reason.endswith(
+        "slowly also regressed; regressions have accumulated over several releases in 1 of the metrics"
+    )
 
 
 def test_an_unknown_release_cannot_be_named_good_and_nothing_is_kept() -> None:
@@ -260,7 +263,7 @@ def test_releases_without_names_follow_the_last_that_passed(groups: tuple[str, s
 def test_a_release_that_is_compared_with_a_role_keeps_its_name() -> None:
     pipeline = Pipeline()
     found = [losses(pipeline.judge(new, "stable", latency=1)) for new in ("v1", "v2", "v2")]
-    assert (found[-1].releases, "this result replaces an earlier" in found[-1].notes[0]) == (("v1", "v2"), True)
+    assert (found[-1].releases, "this result replaces the earlier" in found[-1].notes[0]) == (("v1", "v2"), True)
 
 
 def test_the_same_samples_do_not_count_twice() -> None:
@@ -290,5 +293,5 @@ def test_a_named_release_follows_the_last_that_passed_unless_told_otherwise() ->
     judge(2, "v2")
     after_rollback = judge(2, "v3")
     assert after_rollback.releases == ("v1", "v3")
-    assert "assuming that v2 was rolled back, because it did not pass" in after_rollback.notes[0]
+    assert "v2 did not pass, so it is assumed to have been rolled back" in after_rollback.notes[0]
     assert judge(1, "v4", previous="v3").releases == ("v1", "v3", "v4")

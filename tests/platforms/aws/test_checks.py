@@ -24,11 +24,11 @@ def test_each_permission_is_tried_and_nothing_is_changed(world: World) -> None:
     text = "\n".join(line.detail for line in lines)
     actions = ("StopInstances", "StartInstances", "TerminateInstances", "CreateTags", "DeleteTags")
     for expected in (
-        f"account {HOME}: logged in as arn:aws:sts::{HOME}:",
+        f"account {HOME}: authenticated as arn:aws:sts::{HOME}:",
         *(f"{HOME}/{region}: ec2:DescribeInstances" for region in (NORTH, SOUTH)),
         *(f"{HOME}/{NORTH}: ec2:{action} (dry run on {name})" for action in actions),
-        f"{HOME}/{NORTH}: not tested (the action does not support dry runs): autoscaling:",
-        f"{HOME}/{SOUTH}: not tested (no instance is available to test the permission on): autoscaling:",
+        f"{HOME}/{NORTH}: not tested (no dry run is available): autoscaling:",
+        f"{HOME}/{SOUTH}: not tested (there is no instance to test with): autoscaling:",
         "scheduler:DeleteSchedule (tested on a nonexistent resource)",
         "iam:PassRole, kms:DescribeKey, scheduler:CreateSchedule",
     ):

@@ -143,7 +143,7 @@ def test_a_task_with_an_old_arn_is_looked_for_in_each_cluster(ecs: Containers, a
 
 def test_a_task_counts_once_it_runs_and_passes_the_health_check_that_it_has(ecs: Containers, aws: Aws) -> None:
     first, second, third = ecs.service()
-    assert (health(aws).whole, health(aws).detail) == (True, f"3 of 3 tasks of {WEB} are healthy")
+    assert (health(aws).whole, health(aws).detail) == (True, f"3 of 3 tasks in {WEB} are healthy")
     first["healthStatus"] = "HEALTHY"  # so the others have a check too, and no result yet
     assert (health(aws).whole, health(aws).up) == (False, {first["taskArn"]})
     second["healthStatus"], third["healthStatus"] = "UNHEALTHY", "HEALTHY"

@@ -244,7 +244,7 @@ def test_a_cache_that_shows_no_tags_has_not_opted_in_and_hides_no_other(world: W
     make(world, CACHE).show("orders", Status="modifying")
     verdicts = {each.name: consent("chaos", "db-failover", each, own=True) for each in aws.find(Selector("cache"))}
     assert (verdicts["carts"].allowed, verdicts["orders"].allowed) == (True, False)
-    assert verdicts["orders"].reason == "AWS returns no tags for a cache with status modifying"
+    assert verdicts["orders"].reason == "AWS does not return tags while the cache's status is modifying"
     with failing(world.server, "elasticache:ListTagsForResource"), pytest.raises(Forbidden):
         aws.find(Selector("cache", names=("orders",)))
 

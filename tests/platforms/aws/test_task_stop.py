@@ -40,7 +40,10 @@ def on_first(aws: Aws, names: str = "shop/web/*") -> Fault:
         ({"status": "DRAINING"}, "the service is DRAINING"),
         ({"status": "INACTIVE"}, "cannot read the task's service"),
         ({"deployments": [deployment("IN_PROGRESS")]}, "being deployed .ecs-svc/7 is IN_PROGRESS"),
-        ({"deployments": [deployment(), deployment(status="ACTIVE")]}, "being deployed .the service has 2 deployments"),
+        (
+            {"deployments": [deployment(), deployment(status="ACTIVE")]},
+            "being deployed .the service has 2 concurrent deployments",
+        ),
         ({"deployments": [deployment("FAILED")]}, "the service's last deployment failed"),
         ({"taskSets": [task_set("PRIMARY", 3), task_set("ACTIVE", 3)]}, "being deployed .the service has 2 task sets"),
         ({"taskSets": [task_set("PRIMARY", 1)]}, "stopping the service's only task"),

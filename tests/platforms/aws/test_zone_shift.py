@@ -207,7 +207,7 @@ def test_a_cluster_needs_the_word_of_its_owner_and_of_the_fleet(world: ZonalWorl
     assert "must include `all_pods_of: [prod]`" in refusal(aws, "prod", "eks-cluster")
     assert "must include `all_pods_of: [prod]`" in refusal(aws, "prod", "eks-cluster", all_pods_of=["test"])
     fault = prepared(aws, "prod", "eks-cluster", all_pods_of=["prod"])
-    assert "even if they have not opted in" in ZoneShift(aws).warnings(fault)[0]
+    assert "including pods that have not opted in" in ZoneShift(aws).warnings(fault)[0]
     world.clusters.tag(fault.target, {"simian-army/chaos.zone-shift": None})
     reason, command, _ = refusal(aws, "prod", "eks-cluster", all_pods_of=["prod"]).split("`")
     assert "owner must opt in on behalf of all pods" in reason

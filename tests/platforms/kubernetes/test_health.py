@@ -123,7 +123,11 @@ CHANGING = [
     ("Deployment", workload({**ALL_NEW, **progressing("ProgressDeadlineExceeded")}), "ProgressDeadlineExceeded"),
     ("StatefulSet", workload({**REVISIONS, "updatedReplicas": 0}, PARTITION), "0 of 3 pods are updated"),
     ("StatefulSet", workload({**REVISIONS, "updatedReplicas": 1}), "revision db-2 is rolling out: 1 of 3 pods"),
-    ("StatefulSet", workload(REVISIONS, ON_DELETE), "recreated at revision db-2 (OnDelete strategy; 0 of 3 updated"),
+    (
+        "StatefulSet",
+        workload(REVISIONS, ON_DELETE),
+        "recreated at revision db-2 (the update strategy is OnDelete, and 0 of 3 pods are updated",
+    ),
     ("DaemonSet", workload({"currentNumberScheduled": 4}), "a rollout is in progress: 0 of 4 pods are updated"),
 ]
 

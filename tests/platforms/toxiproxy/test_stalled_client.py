@@ -1,4 +1,4 @@
-"""What a toxiproxy does when a toxic is removed while a client that has stopped reading (its issues #558 and #412)."""
+"""What a toxiproxy does when a toxic is removed while a client has stopped reading (its issues #558 and #412)."""
 
 from __future__ import annotations
 

@@ -40,8 +40,8 @@ class DbFailover(MomentaryFault):
     optional_target_kinds: ClassVar[tuple[str, ...]] = (CACHE,)
     own_opt_in: ClassVar[bool] = True
     target_replaces: ClassVar[bool] = True
-    without_agent: ClassVar[str] = "the fault is momentary, and AWS completes the failover automatically"
-    afterwards: ClassVar[str] = "the new primary stays in place, because failing back would cause a second outage"
+    without_agent: ClassVar[str] = "nothing to revert, because AWS completes the failover automatically"
+    afterwards: ClassVar[str] = "the new primary is kept, because failing back would cause a second outage"
     params: ClassVar[Params] = {
         "to": Param(str, "the reader instance to promote; by default, AWS chooses one", example="orders-2"),
         "shard": Param(
@@ -51,7 +51,7 @@ class DbFailover(MomentaryFault):
         ),
         "accept": Param(
             list[str],
-            "risks that you accept; any other risk prevents the failover",
+            "risks that you accept; the failover is refused if any other risk is detected",
             default=[],
             choices=RISKS,
         ),

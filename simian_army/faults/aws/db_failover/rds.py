@@ -107,7 +107,7 @@ class _RdsFailover(Failover):
                     "instead"
                 )
             if not is_over and self.target.id in (each.get("Source"), each.get("Target")):
-                raise self.refusal(f"the database is in the blue/green deployment {name}; wait for the switchover")
+                raise self.refusal(f"the database is part of the blue/green deployment {name}; wait for the switchover")
 
 
 class ClusterFailover(_RdsFailover):
@@ -121,7 +121,11 @@ class ClusterFailover(_RdsFailover):
         writers = [member for member in members if member["writer"]]
         self._expect_no_replica(obj)
         if len(writers) != 1:
-            hint = "fail over the primary cluster" if obj.get("GlobalClusterIdentifier") else "remove its opt-in tag"
+            hint = (
+                "target the global database's primary cluster instead"
+                if obj.get("GlobalClusterIdentifier")
+                else "remove its opt-in tag"
+            )
             raise self.refusal(f"the cluster has {len(writers)} writers, but a failover needs exactly one; {hint}")
         writer, successors = writers[0], self._successors(obj)
         self._expect_no_blue_green(obj)

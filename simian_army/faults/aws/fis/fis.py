@@ -154,7 +154,10 @@ class Fis(Value):
         yield from filter(None, [self.irreversible_because(fault)])
         yield from refusals.of_skipped_actions(template, fault.others)
         if any(other.kind == "network-interface" and other.facts.get(fis.IS_DATABASE) for other in fault.others):
-            yield ("a target subnet contains a database or cache, whose standby and recovery will not be checked")
+            yield (
+                "a target subnet contains a database or cache; Simian Army will not check whether that resource has "
+                "a standby or recovers from the fault"
+            )
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:
             yield "the injected API errors affect every workload that uses the IAM role, whether or not it opted in"
@@ -262,7 +265,7 @@ class Fis(Value):
             return ""
         unnamed = sorted({name for each in template.actions.values() for name in each.targets.values()} - {*chosen})
         if unnamed and not (template.may_skip and chosen):
-            return f"FIS reports no selected resources for the target {maybe_quoted(unnamed[0])}"
+            return f"FIS reports no resources selected for target {maybe_quoted(unnamed[0])} in the experiment template"
         start.reach, start.chosen = template.with_chosen(chosen).reach(fault.target.scope), chosen
         return ""
 

@@ -51,16 +51,22 @@ def _of_action(action: Action, template: Template) -> Iterator[str]:
             "directly in FIS, or use db-failover to fail over a database or cache"
         )
     if action.action_id == REBOOT_DB and action.parameters.get("forceFailover", "").lower() != "true":
-        yield "causes an outage without a failover: set forceFailover to true, or use aws:rds:failover-db-cluster"
+        yield (
+            "causes an outage by rebooting the database without a failover: set forceFailover to true, or use "
+            "aws:rds:failover-db-cluster"
+        )
     seconds = action.stress_seconds
     if action.is_stress and (seconds is None or seconds > action.length.total_seconds()):
-        yield "could keep running after the experiment ends: set DurationSeconds below the action's duration"
+        yield "could keep running after the experiment ends: set DurationSeconds to less than the action's duration"
 
 
 def _of_target(target: TemplateTarget, scope: str) -> Iterator[str]:
     account, _, region = scope.partition("/")
     if target.resource_type not in fis.RESOURCE_TYPES:
-        yield f"has type {one_line(target.resource_type, 128)}, which cannot be checked for opt-in: remove the target"
+        yield (
+            f"has the unsupported resource type {one_line(target.resource_type, 128)}, so its opt-in status cannot be "
+            "checked: remove the target"
+        )
     elif target.resource_type == fis.ROLE and not target.resource_arns:
         yield "selects IAM roles by tag, so their opt-in status cannot be checked: list the roles in resourceArns"
     elif not target.is_bounded:
@@ -94,7 +100,10 @@ def of_resources(template: Template, others: Sequence[Target]) -> Iterator[str]:
         if dead := [other.name for other in candidates(others, name) if other.facts.get(fis.IS_TERMINATED)]:
             yield f"{about} matches terminated instances ({join_first(dead, 3)}): add the filter {_RUNNING_FILTER}"
         if target.resource_type == fis.DB and (members := [db.name for db in candidates(others, name) if db.levels]):
-            yield f"{about} matches members of a DB cluster ({join_first(members, 3)}): use aws:rds:failover-db-cluster"
+            yield (
+                f"{about} matches members of a DB cluster ({join_first(members, 3)}): target the cluster with the "
+                "aws:rds:failover-db-cluster action instead"
+            )
         if not (target.resource_arns or target.most_chosen(len(found)) or (template.may_skip and others)):
             mode = one_line(target.selection_mode, 64)
             yield (

@@ -32,8 +32,8 @@ _ZONE = r"[a-z]+(-[a-z]+)+-\d+[a-z]|[a-z]+\d+-az\d+"
 _EFFECTS = {
     LoadBalancers.kind: "no new requests will go to {zone}, which has {there} of the {total} healthy targets",
     EksClusters.kind: (
-        "pods in {zone}, which has {there} of the {total} nodes, will stop receiving traffic even if they have not "
-        "opted in. No new pods will start in that zone. EKS may take several minutes to apply or undo the shift"
+        "pods in {zone} ({there} of {total} nodes) will stop receiving traffic, including pods that have not opted "
+        "in. No new pods will start in that zone. EKS may take several minutes to apply or undo the shift"
     ),
     "asg": (
         "the Auto Scaling group will stop scaling in, and will not launch instances in {zone}. Existing instances in "
@@ -67,14 +67,14 @@ class ZoneShift(Value):
     params: ClassVar[Params] = {
         "zone": Param(
             str,
-            "zone name or ID; defaults to the zone of another active `zone-shift` fault, if there is one, and "
-            "otherwise to each zone in turn",
+            "zone name or ID; defaults to the zone of an active `zone-shift` fault, if there is one; otherwise, "
+            "zones are chosen in rotation",
             example="eu-west-1a",
         ),
         "max_percent": Param(
             int,
-            "maximum share of capacity (instances, nodes, or healthy targets per target group) that the shifted zone "
-            "may contain",
+            "deny the fault if the affected zone has more than this percentage of total capacity (instances, nodes, "
+            "or healthy targets per target group)",
             default=50,
             least=1,
             most=100,
@@ -168,7 +168,11 @@ class ZoneShift(Value):
         listed = [(Shift.of(raw), raw.get("appliedStatus")) for raw in managed.get("zonalShifts") or ()]
         ours = next(((shift.id, status) for shift, status in listed if shift.mark and shift.zone == zone), None)
         if ours is None:
-            return Evidence(holds=False, detail=f"this fault's zonal shift for {zone} was not found in ARC")
+            return Evidence(
+                holds=False,
+                detail=f"the zonal shift that this fault started for {zone} was not found in Application Recovery "
+                "Controller (ARC)",
+            )
         (name, status), weight = ours, (managed.get("appliedWeights") or {}).get(zone)
         if status != "APPLIED":
             return Evidence(holds=False, detail=f"ARC has not applied the zonal shift {name} (status: {status})")
@@ -227,7 +231,7 @@ class ZoneShift(Value):
                 raise
             return f"the zonal shift {name} had already ended"
         if (status := answer.get("status")) not in ("CANCELED", "EXPIRED"):
-            raise Unknown(f"{target}: the zonal shift {name} is still {status} after it was cancelled")
+            raise Unknown(f"{target}: the zonal shift {name} is still {status} despite the cancellation request")
         return f"cancelled the zonal shift {name}, which had moved traffic away from {answer.get('awayFrom')}"
 
     def _managed(self, target: Target) -> Json | None:

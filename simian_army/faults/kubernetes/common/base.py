@@ -69,7 +69,7 @@ class MomentaryFault(KubernetesFault):
     """Base class of one-time faults, such as deleting a pod. They leave no mark and need no revert."""
 
     reversible = False
-    without_agent = "nothing to revert for a momentary fault"
+    without_agent = "nothing to revert, because the fault is a one-time action"
     afterwards: ClassVar[str]
     """The reason that the fault needs no revert."""
 

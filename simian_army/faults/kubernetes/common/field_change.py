@@ -58,7 +58,7 @@ class FieldChange(Value):
         if merged is None:
             problem = f"{self} was edited during the fault, so it cannot be reverted without losing that edit"
             return UndoPatch([], f"{problem}: restore the original lines manually", names_us(value), blocked=True)
-        summary = f"{self} restored, keeping other edits made during the fault"
+        summary = f"{self} restored; other edits made during the fault were preserved"
         return UndoPatch(set_value(obj, self.path, merged), summary, names_us(self.after))
 
     def without_our_part(self, value: Any) -> Any:

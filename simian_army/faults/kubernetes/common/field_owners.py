@@ -82,7 +82,10 @@ def _replace_entries(
         except (Conflict, Gone):
             continue
         return ""
-    return f"{target}: could not restore the field managers of {'.'.join(path)} after {TRIES} conflicts; try again"
+    return (
+        f"{target}: could not restore the field managers of {'.'.join(path)}: all {TRIES} attempts failed with a "
+        "conflict; try again"
+    )
 
 
 def _restored_entries(obj: Json, path: Path, owners: Sequence[Owner]) -> list[dict[str, Any]] | None:

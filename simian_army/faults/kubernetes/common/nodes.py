@@ -174,7 +174,11 @@ def release_node(node: Json, undo: Json) -> UndoPatch:
     else:
         names = [name for name in enabled if name in _planned(node, undo)]
     is_unknown = enabled and _ADDED not in present and "annotations" not in undo  # recorded by an earlier release
-    note = f" (still set: {', '.join(enabled)}; remove any annotation that the fault added)" if is_unknown else ""
+    note = (
+        f" (these annotations are still set: {', '.join(enabled)}; if the fault added them, remove them manually)"
+        if is_unknown
+        else ""
+    )
     return UndoPatch([{"op": "remove", "path": _path(name)} for name in names], note, certain=_ADDED in present)
 
 

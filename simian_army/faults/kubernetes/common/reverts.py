@@ -51,7 +51,7 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
     changes that are certainly ours are undone: see ``unmarked_evidence``.
     """
     summary = ""
-    for _ in range(TRIES + 1):  # the last round only verifies
+    for _ in range(TRIES + 1):  # the extra round verifies the previous write
         obj = port.get(fault.target)
         if obj is None:
             return Evidence(holds=True, detail=f"the {fault.target.kind} was deleted, so there is nothing to revert")
@@ -68,7 +68,7 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
         except (Conflict, Gone):
             continue
         summary = patch.summary
-    detail = f"the {fault.target.kind} changed {TRIES} times while it was being restored; try again"
+    detail = f"the {fault.target.kind} kept changing while it was being restored; try again"
     return Evidence(holds=False, detail=detail)
 
 
@@ -119,7 +119,7 @@ def altered_error(fault: Fault, field: str, reverted: Evidence) -> SimianError:
     immediately and passes the result as ``reverted``.
     """
     problem = (
-        f"{fault.target}: the API server stored a different value for {field} than requested, possibly because of an "
-        "admission webhook"
+        f"{fault.target}: the API server did not store the requested value for {field}, possibly because an admission "
+        "webhook changed it"
     )
     return Refused(f"{problem}; reverted") if reverted.holds else Unknown(f"{problem}: {reverted.detail}")

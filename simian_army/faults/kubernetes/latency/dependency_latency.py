@@ -52,14 +52,18 @@ class DependencyLatency(ProxyFault):
         **PARAMS,
         "ports": Param(
             list[int],
-            "ports on which clients connect to the host; defaults to the Service's ports. Other ports are unreachable "
-            "during the fault",
+            "ports that clients use to connect to the host; defaults to the Service's ports. Other ports are "
+            "unreachable during the fault",
             example=[443],
         ),
         "probe": PROBE,
         "cluster_domain": Param(str, "DNS domain of the cluster", default="cluster.local"),
     }
-    undo = {"name": "the original host", "to": "the host used during the fault", **ProxyFault.undo}
+    undo = {
+        "name": "the original host",
+        "to": "the hostname that the Service points to during the fault",
+        **ProxyFault.undo,
+    }
     permissions = tuple(
         dict.fromkeys((*ProxyFault.permissions, *allow("list", "networkpolicies.networking.k8s.io"), *_ADDRESSES))
     )
@@ -100,8 +104,8 @@ class DependencyLatency(ProxyFault):
         if service is not None:
             ports = _ports(fault, service)
             yield (
-                f"connections to ports other than {', '.join(map(str, ports))} will fail; "
-                "set `ports` to all ports that clients use"
+                f"connections to ports other than {', '.join(map(str, ports))} will fail; make sure that `ports` "
+                "lists every port that clients use"
             )
             if find_greeting(str(value_at(service, _HOST)), ports, fault.params.get("probe")) is None:
                 yield f"latency will not be measured: {why_no_greeting(ports)}"
@@ -132,7 +136,9 @@ class DependencyLatency(ProxyFault):
         deadline = clock.monotonic() + PUBLISHED_WITHIN
         while len(self._published(scope, name)) < COUNT:
             if clock.monotonic() >= deadline:
-                raise Refused(f"service {scope}/{name} did not route to its proxy pods within {PUBLISHED_WITHIN:g} s")
+                raise Refused(
+                    f"service {scope}/{name} did not start routing to its proxy pods within {PUBLISHED_WITHIN:g} s"
+                )
             clock.wait(threading.Event(), 0.05)
 
     def _published(self, scope: str, name: str) -> set[str]:
@@ -183,7 +189,9 @@ def _ports(fault: Fault, service: Json) -> list[int]:
     listed = items_at(service, ("spec", "ports"))
     for port in listed:
         if port.get("protocol", "TCP") != "TCP":
-            raise Refused(f"{fault.target}: port {port['port']} is {port['protocol']}, but proxy pods support only TCP")
+            raise Refused(
+                f"{fault.target}: port {port['port']} uses {port['protocol']}, but proxy pods support only TCP"
+            )
     ports = _ports_param(fault) or [int(port["port"]) for port in listed]
     if not ports:
         advice = "add the host's ports to spec.ports, or to the fault's `params` (for example, `ports: [443]`)"

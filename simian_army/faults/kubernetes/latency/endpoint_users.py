@@ -132,7 +132,7 @@ def unreadable(found: Found, resources: Iterable[str], namespace: str, question:
     reasons = dict.fromkeys(str(error) for resource, error in errors.items() if resource not in denied)
     if denied:
         place = f"in namespace {namespace}" if namespace else "at the cluster scope"
-        advice = f"`{simian('rbac')}` prints the required permissions"
+        advice = f"run `{simian('rbac')}` to see the required permissions"
         reasons[f"this account is not allowed to list {', '.join(denied)} {place}; {advice}"] = None
     return [f"cannot determine {question}: {'; '.join(reasons)}"] if reasons else []
 
@@ -165,7 +165,7 @@ def _balanced_routes(routes: Sequence[Route]) -> Iterator[str]:
             if route.annotations.get(name) == value:
                 yield f"{route} has the annotation {name}: {value}: {REASON}"
         if not {*_CLASSES, *_CONTROLLERS}.isdisjoint(_controllers(route)):
-            yield f"{route} routes to this Service: {REASON}"
+            yield f"{route} sends traffic to this Service: {REASON}"
 
 
 def _controllers(route: Route) -> list[str]:
@@ -203,8 +203,8 @@ def monitor_warnings(port: KubernetesServicePort, service: Json) -> Iterator[str
         by.append(f"its annotation {_SCRAPE}")
     if by:
         yield (
-            f"Prometheus discovers pods through this Service ({' and '.join(by)}), so it cannot scrape them during "
-            "the fault: scrape them with a PodMonitor, or use other metrics"
+            f"Prometheus discovers pods through this Service (using {' and '.join(by)}), so it cannot scrape them "
+            "during the fault: scrape them with a PodMonitor, or use other metrics"
         )
     yield from unreadable(found, MONITORS, "", "whether Prometheus will lose the pods' metrics during the fault")
 

@@ -54,16 +54,16 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
     if on_pods and not any(_admits(policy, "ingress", MANAGED, traffic) for policy in on_pods):
         why = _why(on_pods, "ingress", traffic)
         yield (
-            f"{_names(on_pods)} prevents proxy pods from calling the Service's pods{why}: "
-            f"allow ingress from pods labelled {PROXIES}"
+            f"{_names(on_pods)} blocks traffic from the proxy pods to the Service's pods{why}: allow ingress from "
+            f"pods labelled {PROXIES}"
         )
 
     on_proxies = [policy for policy in egress if policy_selects(policy, MANAGED)]
     if on_proxies and not any(_admits(policy, "egress", traffic.labels, traffic) for policy in on_proxies):
         why = _why(on_proxies, "egress", traffic)
         yield (
-            f"{_names(on_proxies)} prevents proxy pods from calling pods behind the Service{why}: "
-            f"allow that egress for pods labelled {PROXIES}"
+            f"{_names(on_proxies)} prevents proxy pods from connecting to the pods behind the Service{why}: allow "
+            f"this egress traffic for pods labelled {PROXIES}"
         )
     # The proxy pods send their probes through the Service, which routes back to them during the fault.
     for direction, limiting in (
@@ -72,8 +72,9 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
     ):
         if limiting and not any(_admits(policy, direction, MANAGED, traffic) for policy in limiting):
             yield (
-                f"{_names(limiting)} prevents proxy pods from calling each other{_why(limiting, direction, traffic)}, "
-                f"so they cannot measure the fault's effect: allow {direction} traffic between pods labelled {PROXIES}"
+                f"{_names(limiting)} prevents proxy pods from connecting to each "
+                f"other{_why(limiting, direction, traffic)}, so they cannot measure the fault's effect: allow "
+                f"{direction} traffic between pods labelled {PROXIES}"
             )
     on_clients = [policy for policy in egress if policy not in for_proxies]
     cut_off = [
@@ -96,7 +97,7 @@ def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int)
     ]
     if on_proxies and not any(_admits(policy, "ingress", {}, traffic) for policy in on_proxies):
         yield (
-            f"{_names(on_proxies)} prevents clients from calling the proxy pods: "
+            f"{_names(on_proxies)} prevents clients from connecting to the proxy pods: "
             f"allow ingress from all pods to pods labelled {PROXIES}"
         )
 
@@ -105,8 +106,8 @@ def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int)
     cut_off = [policy for policy in egress if policy not in admitting and _has_addresses(policy, "egress", traffic)]
     if cut_off and not any(policy_selects(policy, {}) for policy in admitting):
         yield (
-            f"{_names(cut_off)} lets clients call the external host but not the proxy pods: "
-            f"also allow egress to pods labelled {PROXIES}"
+            f"{_names(cut_off)} allows egress from clients to the external host, but not to the proxy pods: add an "
+            f"egress rule for pods labelled {PROXIES}"
         )
 
 

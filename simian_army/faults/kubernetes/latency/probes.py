@@ -59,8 +59,8 @@ that share its address.
 
 PROBE = Param(
     str,
-    "protocol of the first port, used to measure the delay. Set this if the port number is non-standard. Use "
-    "`greeting` if the server sends data first",
+    "protocol of the first port, which is probed to measure the delay. Set this if the port number is non-standard. "
+    "Use `greeting` if the server sends data first",
     choices=tuple(_PROTOCOLS),
 )
 
@@ -78,7 +78,7 @@ def find_greeting(host: str, ports: Sequence[int], protocol: str | None = None) 
 def why_no_greeting(ports: Sequence[int]) -> str:
     """Explain why none of these ports can be probed, for use when ``find_greeting`` returns None."""
     if blocking := [_BLOCK_CLIENTS[port] for port in ports if port in _BLOCK_CLIENTS]:
-        return f"the probe is skipped, because {blocking[0]} may block clients that connect without logging in"
+        return f"the probe is skipped because {blocking[0]} may block clients that connect without logging in"
     return f"the protocol of port {ports[0]} is unknown; specify a protocol in the `probe` parameter"
 
 

@@ -99,7 +99,7 @@ def _service_reasons(service: Json) -> Iterator[str]:
     yield from _field_reasons(service)
     for entry in items_at(service, ("spec", "ports")):
         if entry.get("protocol", "TCP") != "TCP":
-            yield f"port {entry['port']} is {entry['protocol']}, but proxy pods support only TCP; {OTHER}"
+            yield f"port {entry['port']} uses {entry['protocol']}, but proxy pods support only TCP; {OTHER}"
     for owner in items_at(metadata, ("ownerReferences",)):
         if str(owner.get("apiVersion")).startswith("flagger.app/"):
             yield f"Flagger ({owner.get('kind')} {owner.get('name')}) manages this Service's selector; {OTHER}"
@@ -150,7 +150,7 @@ def _pod_problems(pod: Json) -> Iterator[str]:
     if redirection == "enabled" or value_at(pod, ("metadata", "labels", "istio.io/dataplane-mode")) == "ambient":
         yield "is in Istio's ambient mesh, which may reject proxy pods; use route-fault if the mesh has a waypoint"
     if value_at(pod, ("spec", "hostNetwork")):
-        yield f"uses the host network (spec.hostNetwork), where connections from proxy pods may be blocked; {OTHER}"
+        yield f"uses the host network (spec.hostNetwork), so connections from the proxy pods may be blocked; {OTHER}"
     for gate in items_at(pod, ("spec", "readinessGates")):
         if str(gate.get("conditionType")).startswith(BALANCER_GATES):
             yield f"has the readiness gate {gate['conditionType']}: {endpoint_users.REASON}"

@@ -50,8 +50,8 @@ class NetworkPartition(KubernetesFault):
         "direction": Param(str, "the direction of the traffic to block", default="both", choices=tuple(DIRECTIONS)),
         "peers": Param(
             dict[str, str],
-            "block traffic between the target and pods with these labels, in any namespace; all non-pod addresses "
-            "are blocked too",
+            "block traffic between the target and pods with these labels, in any namespace; traffic to or from "
+            "addresses that do not belong to a pod is also blocked",
             example={"app": "cart"},
         ),
         "cidrs": Param(

@@ -204,7 +204,9 @@ class _Finder(Value):
 
     def _external(self, name: str, aliases: tuple[str, ...], host: str, ports: Sequence[int]) -> Dependency:
         if not self._is_allowed(host):
-            return Dependency(name, problem=f"{host} is outside the cluster; allow it in `resilience.external_hosts`")
+            return Dependency(
+                name, problem=f"{host} is outside the cluster; to allow it, add it to `resilience.external_hosts`"
+            )
         if not ports:
             return Dependency(name, problem=f"cannot determine the port; specify the dependency as {name}:PORT")
         # With the final dot, the sidecar's lookup bypasses the alias in /etc/hosts.

@@ -85,14 +85,14 @@ class ResilienceTests(KubernetesFault):
         "request": Param(
             str, "URL path to request; defaults to the `simian-army/request` annotation", example="/products"
         ),
-        "port": Param(str, "name or number of the port to test; by default the Service's first HTTP port"),
+        "port": Param(str, "name or number of the port to test; defaults to the Service's first HTTP port"),
         "headers": Param(dict[str, str], "additional HTTP headers"),
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "attended": Param(
             bool,
-            "whether the test was started manually; set by `simian test`. A manual test also treats Services "
-            "referenced in the pod template or its ConfigMaps as dependencies, and runs even if it could add errors "
-            "to the workload's metrics",
+            "set by `simian test` to indicate a manual test. A manual test also treats any Service referenced in the "
+            "pod template or its ConfigMaps as a dependency. It runs even if it could cause errors that appear in "
+            "the workload's metrics",
         ),
     }
     undo = {marks.SIGNED_FOR: "the workload", marks.MARKED_OBJECTS: "the test pod"}
@@ -170,7 +170,7 @@ class ResilienceTests(KubernetesFault):
         pod = PodForTests(self.port, "pod", fault)
         obj = pod.read()
         if obj is None or is_terminating(obj):
-            return Evidence(holds=False, detail="there is no test pod")
+            return Evidence(holds=False, detail="the test pod does not exist or is terminating")
         return marks.marked_evidence(f"test pod {pod.name} exists", is_changed=True, is_marked=marks.is_marked(obj))
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
@@ -196,8 +196,8 @@ class ResilienceTests(KubernetesFault):
         endpoint, isolation = find_endpoint(workload, services, params), isolate(port, workload, services)
         if isolation.gated_because not in ("", SELECTS_ALL) and not params.get("attended"):
             reason = (
-                "the test pod must keep that label. Errors caused by the test could then show up in the service's "
-                "metrics. To accept this risk, run `simian test` manually"
+                "the test pod must keep that label. As a result, errors caused by the test could appear in the "
+                "service's metrics. To accept this risk, run `simian test` manually"
             )
             raise Refused(f"{isolation.gated_because}, so {reason}")
         design = PodDesign(endpoint, isolation, port.resilience_settings(), pod_user(port, scope))
@@ -220,9 +220,9 @@ def _notes(template: Json, design: PodDesign) -> Iterator[str]:
     if (reason := design.isolation.gated_because) in ("", SELECTS_ALL):
         yield "No Service sends traffic to the test pod."
     else:
-        yield f"A readiness gate keeps traffic away from the test pod, because {reason}."
+        yield f"The test pod uses a readiness gate to avoid receiving traffic, because {reason}."
         yield "Errors from the test pod may appear in the service's metrics."
     if names := [each["name"] for each in items_at(template, "spec.initContainers")]:
         yield f"Each test pod runs the workload's init containers ({', '.join(names)})."
     if not design.endpoint.path:
-        yield f"The tests only open connections to port {design.endpoint.port}; they send no HTTP requests."
+        yield f"The tests send no HTTP requests; they just open connections to port {design.endpoint.port}."

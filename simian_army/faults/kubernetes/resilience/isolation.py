@@ -78,7 +78,7 @@ def isolate(port: KubernetesResiliencePort, workload: Workload, services: Sequen
     return Isolation(labels, _priority_class(port), gated_because)
 
 
-SELECTS_ALL = "a PodDisruptionBudget would select the test pod regardless of its labels"
+SELECTS_ALL = "a PodDisruptionBudget would select the test pod no matter which labels the pod has"
 
 
 def _first(reasons: Sequence[str]) -> str:
@@ -105,7 +105,7 @@ def _policy_needs(port: KubernetesResiliencePort, namespace: str, original: Labe
                 return f"NetworkPolicy {at(policy, 'metadata.name')} relies on the label {key}"
         for resource, found in others.items():
             if isinstance(found, PlatformError):
-                return f"cannot check whether any {resource} rely on the label {key}, because they cannot be listed"
+                return f"Simian Army cannot list {resource} to check whether they rely on the label {key}"
             for policy in found:
                 if key in json.dumps([policy.get("spec"), policy.get("specs")]):
                     return f"{resource} {at(policy, 'metadata.name')} might depend on the label {key}"

@@ -39,8 +39,8 @@ _KILLED = 137
 _SAME_AS_REAL = "check that the workload can start new pods"
 
 ADVICE = {
-    WeaknessId.DROPS_REQUESTS: "Keep serving for a few seconds after the pod is deleted, until kube-proxy and load "
-    "balancers have removed it: add a preStop sleep, or delay the shutdown after SIGTERM.",
+    WeaknessId.DROPS_REQUESTS: "Keep serving requests for a few seconds after the pod starts terminating, until "
+    "kube-proxy and load balancers stop routing to it: add a preStop sleep, or delay the shutdown after SIGTERM.",
     WeaknessId.IGNORES_SIGTERM: "Handle SIGTERM: finish open requests, close clients and timers, and exit. If a shell "
     "starts the program, use `exec`, so that the signal reaches the program.",
     WeaknessId.READY_TOO_EARLY: "Add a readiness probe that succeeds only once the application can serve requests.",
@@ -48,7 +48,7 @@ ADVICE = {
     WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY: "Make the liveness probe check only the process, not its dependencies.",
     WeaknessId.CRASHES_WITHOUT_DEPENDENCY: "Handle connection errors: fail the request, keep running, and reconnect.",
     WeaknessId.NO_TIMEOUT: "Set connect and read timeouts on the client for this dependency.",
-    WeaknessId.NO_RECONNECT: "Replace failed connections, or use a connection pool that does so automatically.",
+    WeaknessId.NO_RECONNECT: "Reconnect when a connection fails, or use a connection pool that does so automatically.",
 }
 
 
@@ -96,7 +96,7 @@ def wait_for_baseline(pod: RunningPod, endpoint: Endpoint) -> None:
     if not pod.wait_until(lambda: pod.tick.number, PENDING_LIMIT):
         raise NotTested(f"the test pod did not start within {PENDING_LIMIT:g} s: {_waiting(pod)}")
     if not pod.wait_until(lambda: _expect_running(pod, endpoint) and pod.ready, START_LIMIT):
-        raise NotTested(f"the test pod was not ready within {START_LIMIT:g} s: {_waiting(pod)}; {_SAME_AS_REAL}")
+        raise NotTested(f"the test pod did not become ready within {START_LIMIT:g} s: {_waiting(pod)}; {_SAME_AS_REAL}")
 
     def is_rejected() -> bool:
         errors = {request.error for request in pod.since(pod.ready)}
@@ -127,7 +127,9 @@ def check_startup(pod: RunningPod, endpoint: Endpoint) -> ResilienceTest:
         return ResilienceTest(STARTUP, "", evidence, (weakness(WeaknessId.READY_TOO_EARLY, evidence),), ruled_out)
     evidence = f"{ready}; {_failed(requests, endpoint)}"
     if len(failures) >= ENOUGH:
-        return ResilienceTest(STARTUP, "", f"{evidence} at irregular times, so the cause is unclear", (), ruled_out)
+        return ResilienceTest(
+            STARTUP, "", f"{evidence}, but the failures were intermittent, so the cause is unclear", (), ruled_out
+        )
     if endpoint.lacks_path:
         return ResilienceTest(STARTUP, "", f"{evidence}; {NO_PATH}", (), ruled_out)
     return ResilienceTest(STARTUP, "", evidence, (), (*ruled_out, WeaknessId.READY_TOO_EARLY), is_complete=True)
@@ -212,7 +214,10 @@ def _judge_serving(
         what = "refuses connections" if error == "connection refused" else f"fails {endpoint.noun} ({error})"
         evidence = f"{what} {stopped:.2f} s after deletion"
         if endpoint.is_readiness_path and error.startswith("HTTP "):  # a draining application does that on purpose
-            return f"{evidence}, but only the readiness probe path was tested (set --request to another path)", None
+            return (
+                f"{evidence}, but only the readiness probe's path was tested (use --request to test another path)",
+                None,
+            )
         return evidence, True
     succeeded = sum(not request.error for request in served)
     evidence = f"served {succeeded} of {len(served)} {endpoint.noun} for {stopped:.1f} s after deletion"

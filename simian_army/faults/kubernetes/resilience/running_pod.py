@@ -242,7 +242,8 @@ class RunningPod(Struct):
             raise NotTested(f"Kubernetes stopped the test pod: {one_line(waiting_reason(self.obj), 200)}")
         if ended := at(dict(_statuses(self.obj)).get(SIDECAR, {}), "lastState.terminated"):
             raise NotTested(
-                f"the sidecar exited with code {ended.get('exitCode')}; check that resilience.image contains python3"
+                f"the sidecar exited with code {ended.get('exitCode')}; check that python3 is installed in the image "
+                "specified by resilience.image"
             )
 
     def _read_log(self) -> None:

@@ -113,7 +113,7 @@ class Session(Struct):
         except _CANNOT_TEST as error:
             test = replace(planned, evidence=str(error))
             if not (dependency or self.is_serving or self.pod.is_deleted):  # every other pod would fail in the same way
-                self.cannot_start = f"the test pod did not serve requests; see the {planned.name} test"
+                self.cannot_start = f"the test pod failed to serve requests; see the result of the {planned.name} test"
         weaknesses = tuple(replace(each, exempt=self.plan.exempt.get(each.id, "")) for each in test.weaknesses)
         return replace(test, weaknesses=weaknesses, seconds=round(self.port.clock.monotonic() - began, 1))
 
@@ -148,7 +148,7 @@ class Session(Struct):
         self.progress.update(self.report, f"trying {change.summary}")
         retest = check_startup(self._start(change.apply(self.template)), endpoint)
         self.template = change.apply(self.template)
-        note = f"The pod could not start without {change.summary}, so that probe was added for the other tests too."
+        note = f"The pod needed {change.summary} that allows more time, so the remaining tests also used that probe."
         self.report = replace(self.report, notes=(*self.report.notes, note))
         found = weakness(WeaknessId.KILLED_WHILE_STARTING, evidence)
         if not retest.weaknesses and (retest.is_complete or endpoint.lacks_path):
@@ -199,7 +199,7 @@ class Session(Struct):
         yield stage
         if not endpoint.path:
             remedy = NO_PATH if endpoint.lacks_path else "add --request /PATH if the port serves HTTP"
-            yield Stage(f"the timeout and reconnection tests need an HTTP path to request: {remedy}", is_complete=False)
+            yield Stage(f"the timeout and reconnection tests require a URL path: {remedy}", is_complete=False)
             return
         if stage.ruled_out:  # otherwise a restart has reset its connections
             stage = dependency_tests.restore(self.pod, dependency, settings.reconnect.total_seconds())

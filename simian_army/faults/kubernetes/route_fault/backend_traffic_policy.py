@@ -67,7 +67,9 @@ class TrafficPolicyRoutes(Routes):
             place = backend.get("namespace", fault.target.scope)
             if place != fault.target.scope or not is_service(backend, "Service"):
                 name = f"{backend.get('kind', 'Service')} {place}/{backend.get('name')}"
-                problem = f"a route points to {name}, but only Services in the policy's namespace are supported"
+                problem = (
+                    f"a route points to {name}, but only Services in the same namespace as the policy are supported"
+                )
                 raise Refused(f"{fault.target}: {problem}; choose another policy")
         if not backends:
             raise Refused(
@@ -102,7 +104,7 @@ class TrafficPolicyRoutes(Routes):
         for condition in accepted:
             if condition.get("status") != "True":
                 reason = condition.get("message") or condition.get("reason")
-                raise Refused(f"{fault.target}: a gateway has not accepted the policy ({reason})")
+                raise Refused(f"{fault.target}: at least one gateway has not accepted the policy ({reason})")
 
     def conditions(self) -> list[Json]:
         ancestors = items_at(self.obj, ("status", "ancestors"))

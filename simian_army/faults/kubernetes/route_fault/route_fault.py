@@ -147,7 +147,7 @@ class RouteFault(KubernetesFault):
         routes, wanted = ROUTES[fault.target.kind](obj), (fault.undo or {}).get("fault")
         faults = [field.value for field in routes.fault_fields()]
         count = sum(value == wanted for value in faults)
-        in_place = f"the fault is configured in {count} of {len(faults)} expected places"
+        in_place = f"the fault is set in {count} of {len(faults)} fault injection fields"
         if not count or not marks.is_marked(obj):
             return marks.marked_evidence(in_place, is_changed=bool(count), is_marked=marks.is_marked(obj))
         conditions = routes.conditions()
@@ -157,7 +157,9 @@ class RouteFault(KubernetesFault):
             )
         accepted = all(condition.get("status") != "False" for condition in conditions)
         said = ", ".join(f"{condition.get('type')} is {condition.get('status')}" for condition in conditions)
-        return Evidence(accepted, f"{in_place}; status conditions: {said or 'none'}; no requests were measured")
+        return Evidence(
+            accepted, f"{in_place}; status conditions: {said or 'none'}; the effect on requests was not measured"
+        )
 
     def revert(self, fault: Fault, mark: Mark) -> Evidence:
         undo = fault.undo or mark.undo

@@ -38,7 +38,7 @@ def backup_name(target: Target, mark: Mark) -> str:
 def digest(target: Target, key: str, value: str) -> str:
     """Return a digest that identifies a value.
 
-    The digest is slow to compute and salted per Secret and key, so that short values cannot be brute-forced.
+    To protect short values from brute force, the hash is deliberately slow, with a different salt for each entry.
     """
     salt = f"{target.id}/{key}".encode()
     return hashlib.scrypt(value.encode(), salt=salt, dklen=16, **_COST).hex()

@@ -118,5 +118,9 @@ def _tagged(region_client: RegionClient, group: Obj) -> Obj | None:
     except PlatformError as error:
         if isinstance(error, Forbidden) or group.get("Status") == "available":
             raise
-        return {**group, "Tags": {}, LABELS_LATER: f"AWS returns no tags for a cache with status {group.get('Status')}"}
+        return {
+            **group,
+            "Tags": {},
+            LABELS_LATER: f"AWS does not return tags while the cache's status is {group.get('Status')}",
+        }
     return {**group, "Tags": facts.tags_of(answer.get("TagList") or [])}

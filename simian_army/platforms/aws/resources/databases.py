@@ -130,7 +130,7 @@ def health_of_members(group: Group, arn: str, members: Mapping[str, str], parts:
     states = [*parts.items(), *members.items()]
     moving = ", ".join(dict.fromkeys(f"{name} is {state}" for name, state in states if state != "available"))
     is_whole = bool(members) and all(state in _SERVING for _, state in states)
-    detail = f"{len(up)} of {len(members)} instances of {group} are available"
+    detail = f"{len(up)} of {len(members)} instances in {group} are available"
     return Health(is_whole, len(up), len(members), f"{detail} ({moving})" if moving else detail, moving=moving, up=up)
 
 

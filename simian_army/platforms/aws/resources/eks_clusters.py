@@ -53,7 +53,7 @@ class EksClusters(Resources):
 
     def health(self, region_client: RegionClient, group: Group) -> Health:
         del region_client
-        return Health(None, 0, 0, f"AWS does not report whether the pods of {group} are ready")
+        return Health(None, 0, 0, f"AWS does not report whether the pods in {group} are ready")
 
 
 def _describe(region_client: RegionClient, name: str) -> Obj | None:
