@@ -165,7 +165,10 @@ class BlackoutSection(Section):
 
 
 def shown(ical: str) -> str:
-    """Return a calendar's path or URL for display. A URL shows only its scheme and host: the rest may be secret."""
+    """Return a calendar's path or URL for display.
+
+    A URL is shortened to its scheme and host, because the rest may contain secrets.
+    """
     parts = urlsplit(ical)
     if not parts.netloc:
         return ical

@@ -102,7 +102,10 @@ class SecretReader(Struct):
         self._contents = self._read_files()
 
     def read(self) -> LoadedConfig:
-        """Return the configuration with the current secrets, or with the last valid ones if a file is unusable."""
+        """Reload the secret files, and return the updated configuration.
+
+        If a secret file is unreadable or invalid, the previous secrets stay in effect.
+        """
         with self._lock:
             contents = self._read_files()
             if contents != self._contents and None not in contents:

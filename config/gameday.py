@@ -114,7 +114,7 @@ class GameDay(Section):
 
 
 class KnownNames(Value):
-    """The monkeys and faults that a game day's steps may use. This is needed to validate the steps.
+    """The available monkeys and faults, used to validate a game day's steps.
 
     - ``monkeys``: the duration of each monkey's faults, by monkey name.
     - ``faults``: a function that validates each fault's parameters, by fault name.

@@ -87,7 +87,8 @@ def load(path: Path, vet: Vet = allow_any_plugin) -> LoadedConfig:
 def load_for_reading(path: Path, vet: Vet = allow_any_plugin) -> LoadedConfig:
     """Read a config file for a command that sends no notifications, and so does not need the notifiers' secrets.
 
-    References to those secrets are not resolved, and the parameters of the notifiers that use them are not checked.
+    The notifiers' secret references are left unresolved, and parameter validation is skipped for any notifier that has
+    such a reference.
 
     Raises:
         ConfigError: the rest of the file is invalid. The message lists every error.
@@ -157,7 +158,7 @@ def load_for_revert(path: Path, vet: Vet = allow_any_plugin) -> tuple[LoadedConf
 
 
 class _Document(Value):
-    """A YAML file, with the line of each value."""
+    """A parsed YAML file, with the line number of each value."""
 
     path: Path
     text: str

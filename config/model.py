@@ -40,7 +40,10 @@ V = TypeVar("V", bound=Value)
 
 
 class LocatedError(ValueError):
-    """A validation error that lists every problem in a value, each with its key path within that value."""
+    """A validation error that lists every problem found, each with its key path.
+
+    The paths are relative to the value being validated.
+    """
 
     def __init__(self, found: Sequence[Found]) -> None:
         super().__init__("; ".join(message for _, message, _ in found))
@@ -68,7 +71,7 @@ class SecretStr:
 
 
 class FieldInfo(Value):
-    """The declaration of one key in a section."""
+    """A configuration key's metadata, such as its default, description and constraints."""
 
     default: Any = REQUIRED
     alias: str = ""
@@ -99,7 +102,7 @@ class FieldInfo(Value):
 
 
 def Field(*, default: Any = REQUIRED, **more: Any) -> Any:  # noqa: N802 - as in pydantic
-    """Declare a key. The arguments are the attributes of ``FieldInfo``.
+    """Declare a configuration key, passing the arguments on to ``FieldInfo``.
 
     Use ``default={}`` for an optional section: if omitted, the section is parsed as an empty one. ``pattern`` must
     match the entire string. ``shown`` is a function that redacts the value for display.

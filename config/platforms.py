@@ -1,4 +1,4 @@
-"""The section ``platforms`` of simian.yaml: the clusters, accounts and servers in which faults are injected."""
+"""The ``platforms`` section of simian.yaml: the clusters, accounts and servers to inject faults into."""
 
 from __future__ import annotations
 
@@ -295,7 +295,7 @@ class Platforms(Section):
 
     @property
     def embedded(self) -> bool:
-        """Return whether all platforms are embedded, that is, simulated for the lifetime of the process."""
+        """Return True if every platform is embedded: a local simulation that ends when this process exits."""
         return all(platform.embedded for platform in self.given.values())
 
     @property

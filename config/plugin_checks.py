@@ -135,10 +135,10 @@ def fault_names(entry: MonkeyEntry) -> tuple[str, ...]:
 
 
 def monkey_of(entry: MonkeyEntry) -> Monkey:
-    """Return the monkey that a section describes, reusing the instance created during validation if there is one.
+    """Return the monkey for a configuration entry, reusing any instance created during validation.
 
     Raises:
-        PluginError: its plug-in is not installed, or cannot be loaded.
+        PluginError: the monkey's plug-in is not installed, or cannot be loaded.
     """
     created: Monkey | None = entry.plugin
     return created or pick("monkey", entry.use).create_monkey(entry.with_, entry.on)

@@ -32,7 +32,7 @@ KEYS = {
 """The keys that each kind of probe accepts, in addition to ``monkeys``, ``held`` and ``timeout``."""
 
 NEEDS = {"cloudwatch": "aws", "cloudwatch_metric": "aws", "node_pressure": "kubernetes", "workload": "kubernetes"}
-"""The platform that a kind of probe needs."""
+"""Maps each platform-specific probe kind to the platform that it requires."""
 
 MAX_HEADERS = 20
 MAX_HEADER = 8000

@@ -1,4 +1,4 @@
-"""Validate the values of a YAML file against a section class, collecting all errors."""
+"""Validate the values in a YAML file against a ``Section`` subclass, collecting all errors."""
 
 from __future__ import annotations
 
@@ -158,7 +158,7 @@ def _allows_null(kind: Any) -> bool:
 
 
 def _read_as(kind: Any, value: Any, vet: Vet) -> Any:
-    """Convert a raw value to the type that a section declares."""
+    """Convert a raw configuration value to its field's declared type, ``kind``."""
     generic = GENERIC.get(get_origin(kind))
     if generic:
         return generic(get_args(kind), value, vet)

@@ -171,7 +171,7 @@ class Quorum(Section):
 
     @property
     def floors(self) -> tuple[str, ...]:
-        """Return which Kubernetes minimums a fault must respect: ``pdb``, ``hpa``, both or neither.
+        """Return the Kubernetes replica minimums that a fault must respect: ``pdb``, ``hpa``, both or neither.
 
         ``pdb`` is the number of ready pods that the PodDisruptionBudget requires, and ``hpa`` is the autoscaler's
         minimum replica count.

@@ -62,7 +62,10 @@ def _parse_cron(value: object) -> object:
 
 
 class Schedule(Section):
-    """When a monkey runs. Set exactly one of every, cron, mtbf, after and manual."""
+    """A monkey's schedule.
+
+    Set exactly one of `every`, `cron`, `mtbf`, `after` or `manual`.
+    """
 
     every: Duration | None = Field(
         default=None,

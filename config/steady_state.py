@@ -100,8 +100,8 @@ class SteadyStateSection(ProbeSection):
     def seconds(self) -> float:
         """Return the probe's timeout in seconds.
 
-        If ``timeout`` is not set, slow probes may get longer than the default: 5 s for a CloudWatch metric, or twice
-        the allowed response time (``within``) for an HTTP probe, capped at 10 s.
+        If ``timeout`` is not set, the default timeout is extended for slow probes. A CloudWatch metric probe gets at
+        least 5 s. An HTTP probe gets at least twice its allowed response time (``within``), up to a maximum of 10 s.
         """
         slowest = self.within.total_seconds() if self.http and self.within else 0.0
         slowest = 5.0 if self.cloudwatch_metric else 2 * slowest

@@ -32,7 +32,8 @@ class ResilienceMonkey:
     def by_hand(cls, params: dict[str, Any]) -> ResilienceMonkey:
         """Create the monkey for a test that a user starts with `simian test`.
 
-        ``params`` may hold any test parameter, whereas the constructor accepts just ``only`` and ``headers``.
+        ``params`` may contain any test parameter. The constructor, by contrast, is limited to two parameters: ``only``
+        and ``headers``.
         """
         monkey = cls()
         monkey.params = params
@@ -47,7 +48,7 @@ class ResilienceMonkey:
         return Needs(faults=(TEST_POD,), facts=(REVISION, LAST_TEST))
 
     def want(self, candidates: Sequence[Target], rng: Random) -> int:
-        """Return how many of the candidates should be tested, which is all of them."""
+        """Return the number of candidates, because all of them should be tested."""
         del rng
         return len(candidates)
 

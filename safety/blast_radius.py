@@ -40,7 +40,10 @@ class BlastRadiusGuard(Value):
     own: Mapping[str, bool] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check that everything the fault harms has opted in. Deny if the blast radius is unknown."""
+        """Check that all other targets harmed by the fault have opted in.
+
+        Deny the fault if its blast radius is unknown.
+        """
         if scene.blast_radius is None:
             fix = Fix(
                 "command", "grant the agent permission to list the pods that the fault may affect", value=simian("rbac")

@@ -39,7 +39,8 @@ class BudgetGuard(Value):
     """Deny faults that would exceed `safety.budget` or the monkey's own budget.
 
     A fault counts against the budget as soon as it is recorded in the ledger, even if the injection then fails. Denied
-    faults do not count. The ``per_hour``, ``per_day`` and ``cooldown`` periods have a short tolerance (``LATE_START``).
+    faults do not count. The ``per_hour``, ``per_day`` and ``cooldown`` limits allow for slight scheduling jitter (see
+    ``LATE_START``).
 
     Args:
         fleet: the limits on the faults of all monkeys together.
@@ -99,10 +100,10 @@ class BudgetGuard(Value):
 
 
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
-    """Suggest that the user wait for an active fault to end, or raise the limits that have been reached (``full``).
+    """Suggest waiting for an active fault to end, or raising the limits that have been reached.
 
-    Limits that come with their own fix are ignored. If any remaining limit is ``per_group`` or ``max_percent``, the
-    only suggestion is to wait.
+    ``full`` lists those limits. Any that already have a suggested fix are ignored. If any remaining limit is
+    ``per_group`` or ``max_percent``, the only suggestion is to wait.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -125,7 +126,7 @@ class Limits(Value):
         per_region: faults active at the same time in one region.
         max_percent: the percentage of a group's pods or instances that may have an active fault, rounded down and
             including the new fault. It also applies to indirectly affected groups, such as the workloads on a drained
-            node, but each of those may always lose one pod or instance.
+            node, but for those groups the limit is never less than one pod or instance.
         max_percent_namespace: like ``max_percent``, but as a percentage of all the targets of the same
             kind that the monkey finds in the namespace.
         cooldown: the minimum time since the last fault in the group started.
@@ -182,7 +183,7 @@ class BudgetCounter(Value):
     whose: str = ""
 
     def counts(self) -> Iterator[Count]:
-        """Yield the result for each limit that is set."""
+        """Check the fault against each configured budget limit, and yield the results."""
         yield from self._count_fleet()
         yield from self._count_places()
         yield from self._count_shares()

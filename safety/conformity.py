@@ -1,4 +1,4 @@
-"""The ``conformity`` guard: no faults on workloads that violate a required conformity rule."""
+"""The ``conformity`` guard, which denies faults on workloads that violate a required conformity rule."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ class HaltGuard(Value):
     temporary: ClassVar[bool] = True
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny during a halt, reporting who set it, when and why.
+        """Deny faults during a halt, and report who set the halt, when and why.
 
         If the halt is fleet-wide, the denial is final, which means that no other target is tried.
         """
@@ -42,7 +42,7 @@ class HaltGuard(Value):
 
 
 def _namespace_halt(scene: Scene) -> Halt | None:
-    """Check whether the fault would affect a halted namespace. Return the first such halt, or None."""
+    """Return the first halt that is set on a namespace that the fault would affect, or None."""
     if not scene.scope_halts:
         return None
     namespaces = {scene.fault.target.scope, *(other.scope for other in scene.blast_radius or () if is_harmed(other))}

@@ -117,7 +117,7 @@ class MyselfGuard(Value):
     task: OwnTask | None = None
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny if the fault would harm part of Simian Army, and name that part."""
+        """Deny faults that would harm a Simian Army component, naming the component in the denial."""
         target = scene.fault.target
         try:
             part = self._own_part(target) or self._harmed_part(target, scene.blast_radius or ()) or self._beside(scene)

@@ -333,7 +333,7 @@ class OptInGuard(Value):
     """Deny faults on targets that did not opt in.
 
     - ``by_name``: for platforms without labels, the names of the targets that have opted in. These are shell-style
-      patterns, and a leading ``!`` excludes.
+      patterns, and a pattern that starts with ``!`` excludes matching targets.
     - ``also``: other tools' labels that are accepted as an opt-in.
     - ``own``: for each fault kind, whether a target must opt in to that fault specifically, with a label that names it.
       On a platform without labels, the target must be listed by its exact name instead.

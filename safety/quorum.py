@@ -129,8 +129,8 @@ class QuorumGuard(Value):
     """Deny faults that affect a degraded group, or that would leave a group with too few ready replicas.
 
     Args:
-        stops: what each fault kind makes unavailable: its target (``TARGET``), everything else that it affects
-            (``BLAST_RADIUS``), or nothing (``NOBODY``).
+        stops: what each fault kind makes unavailable: its target (``TARGET``), the pods or instances that it affects
+            indirectly (``BLAST_RADIUS``), or nothing (``NOBODY``).
         keep: how many replicas (pods or instances) must stay ready.
         spare_lone: deny faults on the only replica in a group.
         whole: deny faults during a rollout, or while replicas are missing for a reason other than our faults.
@@ -320,8 +320,8 @@ def goes(other: Target) -> bool:
 def _worst_case(most: int, count: MemberCount) -> MemberCount:
     """Return a copy of ``count`` in which the fault stops no more than ``most`` pods or instances.
 
-    We cannot know which ones the fault will stop, so we assume the worst: those that are ready and have no active
-    fault.
+    We cannot know which ones the fault will stop, so we assume the worst case: it stops those that are ready and not
+    already affected by another fault.
     """
     still_ready, ready = count.still_ready, count.health.up
     going = sorted(count.going, key=lambda uid: (uid in still_ready, uid not in ready, uid))

@@ -41,7 +41,7 @@ class Segment(Value):
 
 
 class SegmentGuard(Value):
-    """Deny faults outside the monkey's `segment`.
+    """Deny faults outside the monkey's `segment`, the subset of targets that it may affect.
 
     ``monkeys`` maps each monkey's name to its segment. This guard runs before a target's zone is known, so
     ``ZoneGuard`` checks zones separately.

@@ -48,7 +48,10 @@ class SelectGuard(Value):
     monkeys: Mapping[str, SelectQueries] = field(default_factory=dict)
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the target. A denial names the ``select`` key that excludes the target, and the value found."""
+        """Check the target against the monkey's ``select`` filters.
+
+        A denial reports which filter excluded the target, along with the target's actual value.
+        """
         queries = self.monkeys.get(scene.entry)
         if queries is None:
             return _verdict(scene.entry, "")
@@ -62,7 +65,7 @@ class SelectGuard(Value):
         return target.created is None or self.changes(target, now) is not None
 
     def changes(self, target: Target, now: datetime) -> datetime | None:
-        """Return the time at which the target will reach the largest ``select.min_age`` of all monkeys.
+        """Return the time at which the target will be old enough for every monkey's ``select.min_age``.
 
         Return None if the target is already old enough or its age is unknown.
         """
@@ -121,9 +124,10 @@ def _mismatch(query: str, labels: Mapping[str, str], *, annotations: bool = Fals
 
 @lru_cache(maxsize=256)
 def _parse(query: str, *, annotations: bool) -> tuple[LabelMatcher, tuple[tuple[str, str], ...]]:
-    """Compile a label selector. Return the matcher, and a (selector key, key in ``Target.labels``) pair for each key.
+    """Compile a label selector, and return ``(matcher, pairs)``.
 
-    The two keys differ only for annotations, which are stored among the labels with the prefix ``annotation:``.
+    Each pair holds a key from the selector and the corresponding key in ``Target.labels``. The two keys differ only for
+    annotations, which are stored among the labels with the prefix ``annotation:``.
     """
     return compile_query(query), tuple((key, annotation_key(key) if annotations else key) for key in query_keys(query))
 

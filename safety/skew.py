@@ -29,7 +29,10 @@ class SkewGuard(Value):
     limit: timedelta = LIMIT
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Compare the clocks, reporting both times and their difference. Deny if the server's time is unknown."""
+        """Check the skew between the local clock and the server's, and report both times and their difference.
+
+        Deny the fault if the skew exceeds the limit or the server's time is unknown.
+        """
         identity, platform = scene.identity, scene.fault.target.platform
         if identity is None or identity.clock is None:
             why = f"{identity.endpoint} sent no Date header" if identity else f"the {platform} server's time is unknown"

@@ -20,14 +20,14 @@ LISTED = 10
 """The maximum number of pods listed in a denial message. The rest appear as a count."""
 
 TEMPLATE = "PodTemplate"
-"""The ``kind`` value of the ``Target.levels`` entry that holds a workload's pod labels."""
+"""A workload's pod labels are stored in ``Target.levels``, in the entry with this ``kind``."""
 
 CHOOSE_ANOTHER = Fix("other", "choose another target: a fault on this one could make the API server reject all writes")
 UNREADABLE = Fix("other", "make sure that the agent can look up the Services behind webhooks and aggregated APIs")
 
 
 class WebhooksGuard(Value):
-    """Deny faults on pods that the API server itself calls, as a webhook or as an API service.
+    """Deny faults on pods that serve a webhook or an aggregated API for the Kubernetes API server.
 
     Without these pods, some objects in the cluster could not be created, changed or read. A workload is matched by the
     labels of its pods. An object that creates no pods, such as a ConfigMap, is assumed to affect every pod in its

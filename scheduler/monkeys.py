@@ -23,7 +23,7 @@ class Monkeys(Value):
 
     - ``entries``: the monkeys that can run, by name.
     - ``disabled``: the monkeys that cannot run, each with the reason.
-    - ``schedules``: the schedule of each entry, in ``zone``. ``seed`` determines any randomness.
+    - ``schedules``: each monkey's schedule, in the time zone ``zone``. ``seed`` is the random seed.
     - ``kinds``, ``platforms``: the faults and platforms that the monkeys use.
     """
 

@@ -68,7 +68,10 @@ def _parse_fraction(value: object) -> Fraction | None:
 
 
 class WorkingDays(Value):
-    """A minimum gap of ``count`` working days between faults. The gap starts and ends at the same time of day."""
+    """A minimum gap of ``count`` working days between faults.
+
+    For example, a one-day gap that starts at 14:00 on a working day ends at 14:00 on the next working day.
+    """
 
     count: int
 

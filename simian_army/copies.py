@@ -26,8 +26,8 @@ _REMOVE_MARK = {"op": "remove", "path": "/metadata/annotations/" + marks.ANNOTAT
 def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) -> Evidence | None:
     """Remove the fault's annotation (``mark``) from every ReplicaSet that inherited it from the target Deployment.
 
-    Return None on success. If a copy remains or may still appear, return an ``Evidence`` that explains why, so that the
-    caller can try again.
+    Return None on success. If a ReplicaSet still has the annotation or could still inherit it, return an ``Evidence``
+    that explains why, so that the caller can retry.
     """
     if fault.target.kind != "deployment":
         return None
@@ -57,7 +57,7 @@ def remove_replicaset_marks(port: KubernetesNearPort, fault: Fault, mark: Mark) 
 
 
 take_off = remove_replicaset_marks
-"""The older name, which released plug-ins use."""
+"""An alias for ``remove_replicaset_marks``, kept for compatibility with existing plug-ins."""
 
 
 def _has_copy(replica_set: Json, deployment: Target, mark: Mark) -> bool:

@@ -24,7 +24,9 @@ NAMED = 4
 
 
 class Changes(Value):
-    """The changes that kustomize would make to the manifests. They can be checked only in kustomize's output.
+    """A summary of the changes that kustomize would make to the manifests.
+
+    These changes cannot be checked without running kustomize.
 
     - ``patches``: the paths of the patch files. These are not complete manifests, so the check skips them.
     - ``sentence``: a message that explains how to run kustomize and check its output.

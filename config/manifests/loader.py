@@ -18,7 +18,7 @@ class Section(dict[str, Any]):
 
 
 class Items(list[Any]):
-    """A list in a manifest, with the line of each item."""
+    """A list in a manifest, with the line number of each item."""
 
     lines: Sequence[int] = ()
 

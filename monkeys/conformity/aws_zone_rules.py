@@ -1,4 +1,4 @@
-"""Rules that check whether a multi-zone Auto Scaling group can shift away from a zone and survive without it."""
+"""Rules that check whether a multi-zone Auto Scaling group allows zonal shifts and can survive zone loss."""
 
 from __future__ import annotations
 

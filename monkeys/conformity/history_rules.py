@@ -72,7 +72,7 @@ def _compare(kind: str, faults: Sequence[PastFault]) -> Problem | None:
 
 
 def rules_for(untested_days: int) -> tuple[Rule, ...]:
-    """Return all rules about past faults.
+    """Return the conformity rules that check a workload's fault history.
 
     Raises:
         ValueError: ``untested_days`` is not an integer from 1 to ``HISTORY_DAYS``.

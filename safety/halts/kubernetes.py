@@ -1,4 +1,7 @@
-"""Halts set with kubectl: annotate the agent's ConfigMap to halt the fleet, or a namespace to halt faults there."""
+"""Halt faults with Kubernetes annotations, which can be set with kubectl.
+
+Annotate the agent's ConfigMap to halt the whole fleet, or annotate a namespace to halt only that namespace.
+"""
 
 from __future__ import annotations
 

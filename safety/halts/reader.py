@@ -29,7 +29,10 @@ class SourceAnswer(Value):
 
 
 def unreadable(answers: Sequence[SourceAnswer]) -> list[str]:
-    """Return the errors from unreadable fleet-wide halt sources. If there are any, the halt state is unknown."""
+    """Return an error message for each fleet-wide halt source that could not be read.
+
+    If there are any errors, we cannot tell whether the fleet is halted.
+    """
     return [answer.trouble for answer in answers if answer.trouble and not answer.source.platform]
 
 

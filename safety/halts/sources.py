@@ -53,8 +53,8 @@ class HaltSource(Protocol):
     """One place where a halt can be set.
 
     - ``where``: a human-readable name for the source.
-    - ``platform``: empty if the source halts the whole fleet; otherwise the platform whose individual scopes
-      (namespaces) it halts.
+    - ``platform``: empty if the source halts the whole fleet; if it halts individual scopes (namespaces), this is the
+      platform that they belong to.
     - ``every``: the poll interval in seconds.
     """
 

@@ -73,7 +73,7 @@ class SourceState(Struct):
     next_look: float = 0.0
 
     def learn(self, reading: SourceReading, now: float) -> None:
-        """Update the cached halts and error from a finished read."""
+        """Cache the result of polling the halt source: the halts found, or the error if the poll failed."""
         if self.under_way is reading:
             self.under_way = None
             self.next_look = now + self.source.every

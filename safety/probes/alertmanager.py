@@ -48,7 +48,7 @@ class AlertmanagerProbe(Value):
 
     @property
     def where(self) -> str:
-        """The probe's name in messages."""
+        """The name that identifies this probe in messages."""
         return f"alertmanager {self.server.host}"
 
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:

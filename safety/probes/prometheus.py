@@ -1,4 +1,4 @@
-"""The ``prometheus`` probe: the result of a query must be within limits."""
+"""The ``prometheus`` probe: check that a PromQL query's result is within the configured limits."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ _decoder = msgspec.json.Decoder(_Response)
 
 
 class PrometheusProbe(Value):
-    """Expects an instant query to return one number between ``least`` and ``most``. None means unbounded."""
+    """A probe that passes if a Prometheus instant query returns one number between ``least`` and ``most``.
+
+    A limit that is None is not checked.
+    """
 
     server: ProbeServer
     query: Query

@@ -77,12 +77,15 @@ class ProbeRunner(Struct):
         return self._answers([self._kept(request) for request in requests], requests)
 
     def run_again(self, requests: Sequence[ProbeRequest]) -> list[ProbeResult]:
-        """Run each check again and return the results in order. The longest check timeout limits the total wait."""
+        """Run each check again and return the results in order.
+
+        This blocks for at most the longest of the checks' timeouts.
+        """
         now = self.clock.monotonic()
         return self._answers([self._begin(request, now) for request in requests], requests)
 
     def close(self) -> None:
-        """Stop starting new checks, and discard those that are queued."""
+        """Prevent new checks from starting, and discard any queued checks."""
         with self._lock:
             self._closed = True
             self._waiting.clear()

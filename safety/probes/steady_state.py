@@ -46,7 +46,11 @@ class SteadyState(Value):
     default_target: Target = ANY_TARGET
 
     def __call__(self, targets: Sequence[Target]) -> list[Answer]:
-        """Return one result per probe, or one per target for a probe with placeholders."""
+        """Run the probes and return their results.
+
+        A target-specific probe, such as one with placeholders, returns a result for each distinct check that the
+        targets need. Any other probe returns a single result.
+        """
         checks, at = self._checks(targets), round(self.clock.now().timestamp(), 1)
         requests = [check for _, check in checks.values() if isinstance(check, ProbeRequest)]
         results = iter(self.prober.run_again(requests))

@@ -49,7 +49,9 @@ class BlackoutTimes(Protocol):
 
 
 class BlackoutWindow(Value):
-    """A blackout window: a period without faults that is in effect whenever all of its conditions are met.
+    """A blackout window: a period during which no faults may be injected.
+
+    The window is in effect whenever all of the conditions below are met.
 
     A daily window that spans midnight belongs to the day on which it starts.
 
@@ -222,7 +224,7 @@ def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
 def _any_true(conditions: Iterable[Callable[[], bool]]) -> bool:
     """Return whether any condition is true.
 
-    A CalendarError from one condition propagates unless another condition is true, which decides the result anyway.
+    If a condition raises CalendarError, the error is re-raised only if no other condition is true.
     """
     return _any_is(conditions, value=True)
 

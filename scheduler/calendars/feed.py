@@ -56,7 +56,7 @@ class CalendarFeed(Struct, eq=False):
     _lock: threading.RLock = field(default_factory=threading.RLock)
 
     def covers(self, moment: datetime, zone: ZoneInfo) -> bool:
-        """Return whether an event covers ``moment``."""
+        """Return whether ``moment`` falls within any of the calendar's events."""
         return bool(self._events_at(moment, zone))
 
     def free_from(self, moment: datetime, zone: ZoneInfo) -> datetime | None:
@@ -72,7 +72,7 @@ class CalendarFeed(Struct, eq=False):
         return candidate
 
     def describe(self, moment: datetime, zone: ZoneInfo) -> str:
-        """Return the feed's name with the summaries of the events that cover ``moment``."""
+        """Return the feed's name, followed by the titles of any events in progress at ``moment``."""
         summaries = sorted({event.name for event in self._events_at(moment, zone) if event.name})
         return f"{self} ({', '.join(summaries)})" if summaries else str(self)
 

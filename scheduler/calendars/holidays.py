@@ -68,7 +68,7 @@ class YearlyRange(Value):
 
 
 class YearlyDays(Value):
-    """The union of one or more yearly ranges."""
+    """A set of days made up of date ranges that repeat every year, such as ``12-20..01-06``."""
 
     ranges: tuple[YearlyRange, ...]
 

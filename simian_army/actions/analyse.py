@@ -1,4 +1,4 @@
-"""Record the analysis of a failed run, to unblock faults and releases for the affected workloads."""
+"""Record why a run failed, so that fault injection and releases can resume for the affected workloads."""
 
 from __future__ import annotations
 

@@ -60,7 +60,10 @@ def halt_cluster_agent(loaded: LoadedConfig, reason: str) -> ClusterHalt:
 
 
 def agent_with_other_ledger(context: Context) -> str:
-    """Return the name of the fleet's in-cluster agent if that agent uses another ledger, or else an empty string."""
+    """Return the name of the fleet's in-cluster agent if it does not share this process's ledger.
+
+    Otherwise, return an empty string.
+    """
     if not context.loaded.settings.halt.namespace:
         return ""
     with closing(_connect(context.loaded)) as port:

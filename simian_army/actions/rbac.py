@@ -31,7 +31,7 @@ class RbacRequest(Value):
 
     - ``home``: the namespace that Simian Army's own pods will run in.
     - ``deployments``: the names of Simian Army's own Deployments.
-    - ``faults``: faults that game days need in addition to those of the monkeys.
+    - ``faults``: extra fault kinds to permit for game days, beyond those that the monkeys use.
     - ``owners``: the API group and resource of each custom workload that owns pods.
     """
 

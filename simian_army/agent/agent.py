@@ -174,7 +174,7 @@ class Agent(Struct):
             return "another agent"
 
     def _lead(self, leader_since: datetime) -> None:
-        """Do the work of the leader until ``stopping`` is set or the lease is lost."""
+        """Run as the leader until ``stopping`` is set or the lease is lost."""
         clock, lease = self.context.clock, self.context.lease
         with ExitStack() as closing:
             requests = RequestReader(self._request_handler, self._begin_run, self._workers.submit)

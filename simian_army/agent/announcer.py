@@ -202,7 +202,8 @@ class Announcer(Struct):
     def _record(self) -> None:
         """Record in the ledger which announcements have been sent.
 
-        An announced run injects only the faults whose announcements are recorded there.
+        When the announced run starts, it injects a fault only if the ledger shows that the fault's announcement was
+        sent.
         """
         if self._told:
             self._context.ledger.append(*(replace(event, run="") for event in self._told))

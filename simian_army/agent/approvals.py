@@ -155,7 +155,7 @@ class ApprovalWatcher(Struct):
         return self.engine.inject(pending.run, replace(checked_fault, approved=approved), check)
 
     def _deny(self, pending: PendingApproval, reason: str, verdicts: Sequence[Verdict] = ()) -> None:
-        """Record why the fault is not injected, and stop watching it."""
+        """Record why the fault was denied, and remove it from the pending approvals."""
         context = self.engine.context
         verdicts = verdicts or [Verdict(GUARD, allowed=False, reason=reason)]
         denied = context.event_factory.create(

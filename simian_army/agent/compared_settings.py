@@ -17,7 +17,7 @@ from simian_army.core.values import Value
 
 
 class ComparedSettings(Value):
-    """The settings that must be the same in a CLI command and in the agent before the command may request a run.
+    """The settings that must match between the CLI and the agent before the CLI can request a run.
 
     ``digests`` maps each configuration key, such as ``safety``, to a hash of its value. ``file`` is the absolute path
     of the configuration file.

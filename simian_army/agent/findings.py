@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.policy_reports import PolicyReports
 
 LISTED = 3
-"""An event lists at most this many new findings and this many resolved findings."""
+"""The maximum number of findings to list in an event, counted separately for new and resolved findings."""
 
 LOOK_BACK = (timedelta(days=4), timedelta(days=400))
 """How far back to search the ledger for a monkey's previous run.

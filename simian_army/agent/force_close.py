@@ -24,7 +24,7 @@ class ObjectGetter(Protocol):
     """
 
     def get(self, target: Any) -> dict[str, Any] | None:
-        """Return the target's current object; None if it no longer exists."""
+        """Fetch the target's current state from its platform, or return None if the target no longer exists."""
         ...
 
 

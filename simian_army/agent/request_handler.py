@@ -1,7 +1,7 @@
 """Read the requests that CLI commands send to the leader, and revert or force-close faults when asked.
 
 A request is a ledger event written by a command, and the response is an event that refers to the request's row. The
-leader is either an agent or a standalone command such as `simian once`. Only an agent accepts requests for runs.
+leader is either an agent or a standalone command such as `simian once`. Only an agent accepts requests to start a run.
 """
 
 from __future__ import annotations
@@ -98,8 +98,8 @@ def _run_id(request: AuditEvent) -> str:
 class RequestReader(Struct):
     """Polls the ledger for requests from CLI commands, and passes each one to its handler.
 
-    - ``start``: runs the handler for requests from `simian revert`, with or without `--force`. These can be slow, so it
-      may use another thread.
+    - ``start``: runs the handler for requests from `simian revert`, with or without `--force`. Reverts can be slow, so
+      the handler may run in another thread.
     - ``begin_other``: handles all other requests. In an agent, it starts the requested run. In any other process, it
       raises an error.
     - ``_last``: the number of the last ledger row that was read.

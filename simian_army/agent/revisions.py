@@ -117,7 +117,9 @@ class RevisionReader(Struct):
     _releases: dict[str, dict[str, tuple[object, Sequence[Release]]]] = field(default_factory=dict)
 
     def read(self) -> Sequence[Revision]:
-        """Return the current revision of each workload in the configured namespaces, skipping any that has none yet.
+        """Return the current revision of each workload in the configured namespaces.
+
+        Workloads that do not have a revision yet are skipped.
 
         Raises:
             PlatformError: the Deployments or StatefulSets cannot be listed.

@@ -40,7 +40,7 @@ class App(Fleet):
     """A ``Fleet`` extended with the components that inject and revert faults.
 
     ``engine`` injects faults and tracks them while they are active. ``recovery`` finds the faults that a crash left
-    behind, and ``force_close`` closes the faults that cannot be reverted.
+    behind, and ``force_close`` records a fault as ended when it cannot be reverted.
     """
 
     engine: Engine

@@ -1,4 +1,4 @@
-"""Set up the places that are checked for a halt (an emergency stop).
+"""Set up the sources that can signal a halt (an emergency stop).
 
 A halt can be set in the ledger or in a local file. In a cluster, it can also be set in a ConfigMap or on a namespace.
 """

@@ -68,7 +68,7 @@ def rollout_settings(app: App, workloads: RevisionReader | None) -> RolloutSetti
 
 
 def _own_steady_states(app: App) -> Iterator[RolloutSteadyState]:
-    """Yield the steady states in ``immune.watch``, in order."""
+    """Yield a steady-state check for each entry in the ``immune.watch`` setting, in order."""
     loaded, clock = app.context.loaded, app.context.clock
     section, protected = loaded.settings.immune, loaded.settings.safety.protected
     factory, runner = ProbeFactory(SecretReader(loaded), clock, app.connected), ProbeRunner(clock)

@@ -61,7 +61,10 @@ def kubernetes_events(
 
 
 def _start_writer(fleet: str, platform: Kubernetes, clock: Clock, read_run: ReadRun) -> EventWriter:
-    """Start an ``EventWriter``. It is not started until the first fault, because most commands inject no faults."""
+    """Create and start an ``EventWriter``.
+
+    This function is called lazily, on the first fault event, because most commands inject no faults.
+    """
     writer = EventWriter(fleet, read_run, platform.write_event, clock)
     writer.start()
     return writer

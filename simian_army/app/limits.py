@@ -44,7 +44,10 @@ def segments(settings: Settings) -> dict[str, Segment]:
 
 
 def stage_tracker(settings: Settings, ledger: Ledger) -> StageTracker:
-    """Return the tracker for the ``stages`` setting, which lets a monkey select more targets after successful runs."""
+    """Return the tracker for each monkey's ramp-up stage.
+
+    The ``stages`` setting lets a monkey select more targets after successful runs.
+    """
     configured = {monkey.name: monkey.stages.as_value(Stages) for monkey in settings.monkeys if monkey.stages}
     return StageTracker(ledger, configured, cluster_uid=settings.platforms.cluster_uid)
 

@@ -47,7 +47,7 @@ def load_monkeys(loaded: LoadedConfig, seed: str, kinds: FaultKinds, platforms: 
     A monkey that fails to load is disabled. The process keeps running, because it may still have faults to revert.
 
     Raises:
-        ConfigError: a monkey's selector does not suit its targets, for example if it selects nodes by namespace.
+        ConfigError: a monkey's selector is invalid for its target kind, such as a namespace filter for nodes.
     """
     settings = loaded.settings
     entries: dict[str, ConfiguredMonkey] = {}

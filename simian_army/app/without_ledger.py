@@ -73,7 +73,7 @@ class LedgerlessContext(Value):
 
 @contextmanager
 def open_without_ledger(loaded: LoadedConfig, clock: Clock | None = None) -> Iterator[LedgerlessContext]:
-    """Connect to the platforms and the watchdog's records, without opening the ledger.
+    """Connect to the platforms and open the watchdog's record store, without opening the ledger.
 
     Raises:
         ConfigError: a platform cannot be used as configured.

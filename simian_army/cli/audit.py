@@ -387,7 +387,7 @@ def _result_text(event: AuditEvent) -> str:
 def _run_text(event: AuditEvent) -> str:
     """Summarise a run that injected fewer faults than planned.
 
-    The summary shows one example of each guard's denials, with a suggested fix if there is one.
+    The summary shows one example denial per guard, with a suggested fix if there is one.
     """
     data = SummaryData.of(event)
     injected = "would be injected" if event.dry_run else "injected"

@@ -250,9 +250,9 @@ def _short_name(target: Target) -> str:
 
 
 def _reasons(findings: Sequence[Finding]) -> Mapping[str, str]:
-    """Map each rule's name to a text that explains why the rule matters.
+    """Map each rule's name to an explanation of why the rule matters.
 
-    Custom rules have no such text, so the message of the rule's first finding is used instead.
+    A custom rule has no explanation, so the message of the rule's first finding is used instead.
     """
     return {finding.rule: finding.detail for finding in reversed(findings)} | REASONS
 

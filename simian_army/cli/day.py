@@ -82,7 +82,11 @@ def day(
 
 
 def _find_day(context: Context, day_id: str) -> str:
-    """Return the ID of the named game day or, if none is named, of the only one that is running."""
+    """Validate and return ``day_id``, or default to the running game day if ``day_id`` is empty.
+
+    If no game day is running, fall back to the latest one that was recently interrupted. If several are running,
+    ``day_id`` is required.
+    """
     if day_id and context.ledger.query(run=day_id, phase=Phase.GAMEDAY):
         return day_id
     days = list(open_days(context.ledger, context.clock.now(), context.day_locks))

@@ -149,7 +149,7 @@ def _slow_down(app: App) -> None:
 
 
 def _stop_instance(app: App) -> None:
-    """Stop an EC2 instance for 3 s. It has opted in with a tag."""
+    """Stop an EC2 instance that has the opt-in tag, and start it again after 3 seconds."""
     _hold(app, "hosts", "stopped")
 
 

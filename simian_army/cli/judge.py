@@ -215,8 +215,8 @@ def judge(
 def answer(compared: Compared, report: Path | None, more: str, *, as_json: bool) -> int:
     """Write the report, print the comparison, and return the exit code.
 
-    If the result is inconclusive, the output advises the user to compare more data. ``more`` names that data, such as
-    "files that cover a longer period".
+    If the result is inconclusive, the output advises the user to compare more data. ``more`` is the phrase that
+    describes what to compare, such as "files that cover a longer period".
     """
     if report:
         from simian_army.report.comparison_page import write_page

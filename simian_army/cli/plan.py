@@ -38,7 +38,7 @@ from simian_army.engine.forecast.simulation import FIRES, FireList, HeldTargetGu
 from simian_army.engine.outcome import Candidates
 
 SHOWN = 10
-"""The text output lists at most this many runs per monkey, and this many target groups."""
+"""The maximum number of entries to print in each monkey's list of runs and in the target group table."""
 GROUPS = 100
 """The maximum number of workloads to check against the guards, in addition to those that the simulated runs select.
 
@@ -174,7 +174,7 @@ def _print(upcoming: UpcomingRuns) -> None:
 
 
 def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]) -> None:
-    """Print one monkey's upcoming runs, and why any of its targets are not eligible.
+    """Print one monkey's upcoming runs, with an explanation for any ineligible targets.
 
     ``explained`` maps the explanations printed so far to their monkeys. If this monkey's explanation is the same as an
     earlier one, the output refers to the earlier monkey instead of repeating it.

@@ -36,7 +36,9 @@ def plugins(
     *,
     as_json: AsJson = False,
 ) -> None:
-    """List monkeys, faults, guards, notifiers and rules. With a NAME, show its parameters, and how a fault is reverted.
+    """List the plug-ins: monkeys, faults, guards, notifiers and rules.
+
+    Pass NAME to see one plug-in's parameters and, for a fault, how it is reverted.
 
     Set parameters under `with` in the configuration, or under `with.params` for a fault of the `chaos` monkey.
     """

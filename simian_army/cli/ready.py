@@ -65,7 +65,9 @@ def ready(
     config: ConfigFile = DEFAULT_CONFIG,
     as_json: AsJson = False,
 ) -> int:
-    """Check from a pipeline whether workloads can be released now. Nothing is changed.
+    """Check whether workloads can be released now.
+
+    This command is read-only, and is intended as a gate in a CI/CD pipeline.
 
     Exit code 0 means that all workloads are ready. Exit code 3 means that a workload has an active fault, has not
     recovered from one yet, or has a failed run that needs an analysis. Exit code 4 means that readiness is unknown: the

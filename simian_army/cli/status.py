@@ -48,7 +48,7 @@ from simian_army.safety.halts.sources import LedgerSource
 REMOTE = "the agent runs in the cluster, and its ledger is not reachable from here"
 
 MOST_OVERDUE = 10
-"""How many overdue reverts are explained in the text output."""
+"""The maximum number of overdue reverts that the text output describes individually."""
 
 
 def status(*, config: ConfigFiles = DEFAULT_CONFIGS, as_json: AsJson = False) -> int:
@@ -144,7 +144,10 @@ def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
 
 
 def _fleet_result(fleet: str, mode: str, answers: Sequence[SourceAnswer], open_faults: str, error: str) -> FleetResult:
-    """Summarise a fleet in one line, with exit code 1 if any part of its state could not be read."""
+    """Return a one-line summary of a fleet and an exit code.
+
+    The exit code is 1 if any part of the fleet's state could not be read.
+    """
     if error := next((f"{answer.source.where}: {answer.trouble}" for answer in answers if answer.trouble), error):
         return FleetResult(f"{fleet} is unreachable: {one_line(error, 500)}", 1)
     by_reason = {(found.scope, found.reason): found for answer in reversed(answers) for found in answer.halts}

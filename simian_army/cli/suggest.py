@@ -1,4 +1,4 @@
-"""``simian suggest``: write a game day for one workload."""
+"""``simian suggest``: generate a game day plan for one workload."""
 
 from __future__ import annotations
 

@@ -52,7 +52,7 @@ class Asked(Value):
     def groups(self) -> set[str]:
         """The workloads that the targets belong to.
 
-        Nodes are left out because a node's group is its node pool. A search for one node should not match the whole
+        Nodes are skipped because they are grouped by node pool, and a search for one node should not match the whole
         pool.
         """
         return {target.group for target in self.targets if target.kind != "node"} - {""}
@@ -89,7 +89,7 @@ class Asked(Value):
 class PastFault(Value):
     """A fault from the ledger, with the period in which it had an effect.
 
-    - ``way``: whether the fault affected the user's targets "directly" or "indirectly"; empty if it did not.
+    - ``way``: whether the fault affected the queried targets "directly" or "indirectly"; empty if it did not.
     - ``until``: when the effect ended, or None while the fault is active.
     - ``is_certain``: the injection was confirmed.
     - ``has_lasting_harm``: the fault caused a failure or was force-closed, and no recovery has been observed.
@@ -136,7 +136,7 @@ def _late_runs(ledger: SqlLedger) -> set[str]:
 
 
 def targets_in(intents: Sequence[AuditEvent]) -> Iterator[Target]:
-    """Yield everything that these faults affected, so that a user's search can be matched against it.
+    """Yield the targets affected by the faults in ``intents``, for matching against a user's search.
 
     Each fault's target is followed by a minimal ``Target`` for each workload that the fault affected indirectly. The
     data comes from the ledger, so it includes targets that have since been deleted.

@@ -1,4 +1,4 @@
-"""Read the fleet's state for the console: its leader, running game days, halts and the watchdog's records of faults.
+"""Read the state shown in the console: the leader, game days in progress, active halts and watchdog records.
 
 These reads can be slow, so they run in the background and all open pages share the results. If a read hangs, a page
 stops waiting for it after a few seconds. Nothing is read unless a page is open.
@@ -32,7 +32,7 @@ from simian_army.recovery.watchdog.state import WatchdogState, has_ended
 from simian_army.safety.halts.reader import SourceAnswer
 
 FRESH = 2.0
-"""Seconds for which the result of a read is cached."""
+"""How long to cache the fleet's state, in seconds."""
 
 PATIENCE = 4.0
 """How long a page waits for a data source, in seconds, before showing its value as unknown.

@@ -152,7 +152,10 @@ def _with_halts(line: Answer, around: FleetState) -> Answer:
 
 
 def _harm_left(context: Context) -> Iterator[str]:
-    """Yield a warning for each fault that has ended but may have left damage, unless its run has been analysed."""
+    """Yield a warning for each fault that has ended but may have caused lasting damage.
+
+    Faults from runs that have already been analysed are skipped.
+    """
     for attempt in context.ledger.attempts(context.clock.now()):
         if attempt.stopped and not attempt.open:
             fault = read_record(context.ledger.query(run=attempt.run)).faults.get(attempt.target)

@@ -45,7 +45,7 @@ from simian_army.results.model import sentence
 from simian_army.scheduler.windows import parse_duration
 
 MOST = 10
-"""The maximum number of faults in each list."""
+"""The maximum number of faults shown in each list on the "Was it us?" page."""
 
 EARLIEST = datetime(2000, 1, 1, tzinfo=UTC)
 
@@ -247,7 +247,7 @@ def _pods(fleet: Fleet, found: Sequence[Target]) -> Sequence[Target]:
 
 
 def _answers(report: why.WhyReport, asked: Asked, live: Sequence[Target]) -> list[why.MonkeyAnswer]:
-    """Return whether each monkey could inject a fault right now into the targets that the user searched for."""
+    """Return, for each monkey, whether it could currently inject a fault into the targets the user looked up."""
     if asked.namespace:
         found = [answer for part in report.within(NamedScope(asked.namespace)) for answer in part.answers]
     else:

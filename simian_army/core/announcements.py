@@ -26,7 +26,10 @@ LONGEST_AHEAD = timedelta(days=1)
 
 
 class AnnouncedFault(NamedTuple):
-    """A fault kind and where it may be injected. ``place`` is the target's group, or its id if it has no group."""
+    """The kind of fault that was announced, and where it may be injected.
+
+    ``place`` is the target's group. For a standalone target, it is the target's id.
+    """
 
     kind: str
     place: str

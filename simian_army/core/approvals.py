@@ -16,7 +16,7 @@ from simian_army.core.values import Value
 APPROVE = "simian-army/approve"
 """The annotation that approves runs. Its value is a list of run ids, separated by commas or spaces.
 
-It is set on the target's namespace or on a node.
+The annotation is set on the target's namespace, or on the target itself if the target is a node.
 """
 
 ANSWERED = frozenset({Phase.INTENDED, Phase.DENIED})

@@ -80,7 +80,7 @@ class Ledger(Protocol):
         ...
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return the ledger row of the latest failure of the monkey named ``entry``, or 0 if it never failed.
+        """Return the ledger row number of the latest failure of the monkey named ``entry``, or 0 if there is none.
 
         If an analysis (`simian analyse`) was recorded for the monkey after that failure, return the row number of the
         latest analysis instead.
@@ -197,7 +197,7 @@ class Watchdog(Protocol):
         ...
 
     def take_over(self, held: HeldFault) -> None:
-        """Register a fault that an earlier process injected, without waiting for confirmation."""
+        """Register a fault injected by an earlier process, without waiting for the watchdog to acknowledge it."""
         ...
 
     def problem(self) -> str:
@@ -271,5 +271,8 @@ class Spool(Protocol):
         ...
 
     def drop(self, size: int) -> None:
-        """Delete the events that ``read`` returned, but not any added since. Pass the ``size`` from that call."""
+        """Delete the events that ``read`` returned, keeping any that were added later.
+
+        ``size`` is the size that ``read`` returned with the events.
+        """
         ...

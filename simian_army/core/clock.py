@@ -14,7 +14,7 @@ from simian_army.core.values import Value, replace
 
 
 class Clock(Protocol):
-    """A source of time that can also wait."""
+    """An interface for reading the current time and waiting with a timeout."""
 
     def now(self) -> datetime:
         """Return the wall-clock time as an aware UTC datetime."""
@@ -30,7 +30,7 @@ class Clock(Protocol):
 
 
 class SystemClock:
-    """The machine's own clock."""
+    """The real system clock."""
 
     def now(self) -> datetime:
         """Return the wall-clock time as an aware UTC datetime."""

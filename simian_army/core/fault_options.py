@@ -95,7 +95,8 @@ class FaultOptions(Value):
       a heartbeat, so that helpers such as proxy pods can end the fault if the calls stop. A failed call does not end
       the fault.
     - ``ends_because``: a method that returns why an active fault must end now, or an empty string. It is called
-      whenever the target's opt-in is rechecked. If it raises ``PlatformError``, the opt-in counts as unchecked.
+      whenever the target's opt-in is rechecked. If it raises ``PlatformError``, the target's opt-in is treated as
+      unverified.
     - ``shortest_hold``: the fault's minimum duration. A shorter ``hold`` in a configuration or game day is an error.
     - ``without_agent``: what happens to an active fault if both the agent and the watchdog are gone.
     - ``revert_all``: a method that reverts many faults in one scope with fewer requests than reverting each. It returns

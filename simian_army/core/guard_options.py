@@ -32,9 +32,9 @@ class GuardOptions(Value):
     """The optional attributes of a guard, with their defaults.
 
     A guard receives a ``Scene``, which describes a fault and its circumstances, and allows or denies the fault. By
-    default, it is called once for each selected target, and by `simian plan` for each run.
+    default, the guard is called once for each selected target. `simian plan` also calls it for each forecast run.
 
-    Flags that change when the guard is called:
+    Flags that control when the guard is called:
 
     - ``early``: call it for every candidate, before targets are selected. The scene then has only the target, the time
       and the monkey.
@@ -57,7 +57,7 @@ class GuardOptions(Value):
       on its id, name, age or ``Target.facts``. Targets for which it returns False share one verdict if they have the
       same workload and labels. Set ``differs`` to None if no target needs an individual check. Default: always True.
     - ``changes``: a method that returns the first time after ``now`` at which a target's verdict may change, or None
-      if it never will. Default: at any time.
+      if it never will. By default, the verdict may change at any time.
 
     For guards that need more than the scene normally provides:
 

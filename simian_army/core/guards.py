@@ -20,7 +20,7 @@ MAX_REASON = 1000
 
 
 PLUGINS = "safety.guards"
-"""The configuration key of third-party guards."""
+"""The configuration key for third-party guards."""
 
 
 class Guards(Sequence[Guard]):

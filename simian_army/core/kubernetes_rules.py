@@ -19,7 +19,7 @@ _UNITS = {**_DECIMAL, **_BINARY}
 
 
 def is_quantity(text: str) -> bool:
-    """Return True if the text is a valid quantity."""
+    """Return True if the text is a valid Kubernetes quantity, such as ``500m`` or ``1Gi``."""
     return _QUANTITY.fullmatch(text) is not None
 
 

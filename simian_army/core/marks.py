@@ -168,11 +168,12 @@ def _metadata_part(obj: Json, name: str) -> dict[str, Any]:
 SIGNED_FOR = "struck"
 """The key in a mark's undo data that identifies the fault's target.
 
-A mark's signature covers the target's id, so that id is needed to verify a mark found on any other object.
+The target's id is part of the signed data. It is stored here so that the mark can also be verified on objects other
+than the target.
 """
 
 MARKED_OBJECTS = "bearers"
-"""Some faults annotate other objects besides their target. The undo data lists those objects under this key.
+"""The key in a fault's undo data that lists the objects it annotates in addition to its target.
 
 Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
 """
@@ -188,7 +189,7 @@ def undo_of_marked_objects(target: Target, *objects: str) -> dict[str, Any]:
 
 
 def created_object_name(fault: Fault) -> str:
-    """Return the name of the object that a fault creates. It depends only on the fault kind and the target."""
+    """Return the name of the object that a fault creates, derived only from the fault's kind and target."""
     digest = hashlib.sha256(f"{fault.kind}\0{fault.target.id}".encode()).hexdigest()
     return f"simian-army-{digest[:12]}"
 
@@ -197,8 +198,8 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
     """Return the target id that was used to sign an object's fault annotation (``mark``).
 
     Usually the object is the fault's target, so the id is its own ``uid``. However, a fault can annotate other objects
-    too. ``mark.undo`` then stores the target's id, and lists those objects by ``uid`` or by ``place``
-    (``kind/namespace/name``).
+    too. If ``mark.undo`` lists this object, by ``uid`` or by ``place`` (``kind/namespace/name``), return the target id
+    stored in ``mark.undo`` instead.
     """
     target, objects = mark.undo.get(SIGNED_FOR), mark.undo.get(MARKED_OBJECTS)
     if isinstance(target, Mapping) and isinstance(objects, list) and (uid in objects or place in objects):
@@ -207,7 +208,7 @@ def signed_target_id(mark: Mark, uid: str, place: str) -> str:
 
 
 def is_created_for(mark: Mark, place: str) -> bool:
-    """Return True if an object's name suggests that it belongs to a resource that the fault created.
+    """Return True if an object's name is prefixed with the name of a resource that the fault created.
 
     ``mark`` is the fault's record, and ``place`` identifies the object as ``kind/namespace/name``. For example,
     ``pod/shop/proxy-x7f2k`` matches if the fault created a resource named ``proxy`` in the ``shop`` namespace.

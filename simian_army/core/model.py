@@ -111,7 +111,7 @@ class Target(RenamedValue):
     replaced: bool = False
 
     def __str__(self) -> str:
-        """Return the display name, which users can also type: ``pod shop/web-1``."""
+        """Return the target's display name, such as ``pod shop/web-1``, which is also accepted as user input."""
         return f"{self.kind} {self.scope}/{self.name}" if self.scope else f"{self.kind} {self.name}"
 
 
@@ -205,13 +205,13 @@ class Fix(PublicValue):
     - ``label``: set the label (on AWS, the tag) ``key`` to ``value``, or remove it if ``value`` is None. ``place`` is
       the object to label, as ``(kind, name)``. A kind with an empty name means the target itself. The default,
       ``("", "")``, means the target's top-level owner, or the target if it has no owner.
-    - ``setting``: change the configuration key ``key``, to ``value`` if that is known.
+    - ``setting``: change the setting named ``key``. ``value`` is the suggested value, if known.
     - ``wait``: try again later. ``until`` is when the wait ends, if known.
     - ``command``: run the command ``value``.
     - ``other``: the change that ``text`` describes.
 
-    ``text`` describes the change and any alternatives in one short sentence. It may be empty for a ``label`` or a
-    ``command``, which are printed as commands.
+    ``text`` describes the change and any alternatives in one short sentence. It may be empty for ``label`` and
+    ``command`` fixes, because those are printed as shell commands.
     """
 
     change: str
@@ -271,9 +271,9 @@ class Halt(PublicValue):
 class Identity:
     """The identity of a connected platform: ``id`` is the cluster uid or account, and ``endpoint`` is its URL.
 
-    ``clock`` compares the platform's clock with ours; None if unknown. ``embedded`` is True for our own demo server.
-    ``name`` is the platform's display name, such as the kubeconfig context; empty if it has none. ``authority`` is the
-    fingerprint of the CA that the connection trusts; empty if none is configured.
+    ``clock`` is a reading of the platform's clock, used to measure clock skew; None if unknown. ``embedded`` is True
+    for our own demo server. ``name`` is the platform's display name, such as the kubeconfig context; empty if it has
+    none. ``authority`` is the fingerprint of the CA that the connection trusts; empty if none is configured.
     """
 
     platform: str
@@ -319,10 +319,13 @@ class Health(PublicValue):
 
 
 GRANTED = "granted"
-"""The key in ``Evidence.facts`` that flags a passed permission check. `simian check` prints only a count of these."""
+"""The key in ``Evidence.facts`` that marks a result as a successful permission check.
+
+`simian check` counts these results instead of listing them.
+"""
 
 ASKED = "asked"
-"""The key in ``Evidence.facts`` that makes ``simian check`` show a result as a question instead of a pass or failure.
+"""The key in ``Evidence.facts`` that makes ``simian check`` show a result as a question, marked with ``?``.
 
 It is used for settings that are valid but may not be what the user intended.
 """
@@ -343,7 +346,7 @@ platform detected that the steady state was violated.
 """
 
 STEPS = "platform_steps"
-"""The key in ``Evidence.facts`` under which a revert lists what the platform did during the fault.
+"""The key in ``Evidence.facts`` for the timeline of the platform's actions during a fault, reported on revert.
 
 Each item has ``at`` (ISO time) and ``text``. The ledger stores the list under the same key, and reports show it.
 """
@@ -355,8 +358,9 @@ class Evidence(PublicValue):
     - ``holds``: True if the target is in the expected state. ``detail`` describes what was observed.
     - ``under_way``: True if the platform is still applying the change, so the caller should check again later.
       ``holds`` may already be True, for example while a machine is shutting down.
-    - ``ending``: how the fault ended (``COMPLETED``, ``ABORTED`` or ``BROKEN``), or empty. If you set it when checking
-      an active fault, the engine reverts the fault immediately. When reverting, set it if the fault had already ended.
+    - ``ending``: how the fault ended (``COMPLETED``, ``ABORTED`` or ``BROKEN``), or empty. If a check of an active
+      fault sets this field, the engine reverts the fault immediately. ``revert`` should set it if the fault has already
+      ended.
     - ``code``: a machine-readable category for ``detail``, such as ``lost-mark``.
     - ``brief``: ``detail`` without internal information, to show in results; empty if there is nothing to leave out.
     """

@@ -165,15 +165,15 @@ def with_older_names(port: str) -> Callable[[T], T]:
 
 
 def with_older_fields(data: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a JSON output object with the older field names appended after the current ones."""
+    """Return a copy of a JSON output object, with each renamed field repeated at the end under its old name."""
     return {**data, **{older: data[today] for older, today in JSON.items() if today in data}}
 
 
 def with_todays_fields(stored: Mapping[str, Any], names: Names) -> dict[str, Any]:
-    """Return a copy of ``stored`` in which each field with an older name also appears under its current name.
+    """Return a copy of ``stored`` in which each field with an older name is duplicated under its current name.
 
-    ``names`` maps older names to current ones. The original fields are left untouched. Any fields nested inside a newly
-    added field also get their current names.
+    ``names`` maps older names to current ones. Nested fields are renamed in the duplicates; the original fields are
+    unchanged.
     """
     renamed = {key: name for key, name in names.items() if key in stored and name not in stored}
     return {**stored, **{name: _renamed(stored[key], names) for key, name in renamed.items()}}

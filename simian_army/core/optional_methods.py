@@ -21,7 +21,7 @@ class PacesGroups(Protocol):
     def pace(self, members: Sequence[Target]) -> Pace | str | None:
         """Return how often the group made up of these targets should be selected.
 
-        If the group must get no faults, return a string that explains why. Return None if no frequency is configured.
+        If the group is excluded from faults, return the reason as a string. Return None if no frequency is configured.
         """
         ...
 
@@ -41,7 +41,10 @@ class NeedsByPlatform(Protocol):
     """A read-only monkey that reads different target kinds on each platform."""
 
     def needs_on(self, platform: str) -> Needs:
-        """Return the data that the monkey needs from a platform. Its ``kinds`` field is empty if none is needed."""
+        """Return the monkey's data requirements for a platform.
+
+        ``Needs.kinds`` is empty if the monkey reads nothing from that platform.
+        """
         ...
 
 
@@ -50,7 +53,9 @@ class HasOptionalKinds(Protocol):
     """A read-only monkey that may inspect extra resource kinds, depending on which faults are configured."""
 
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
-        """Return the extra resource kinds to inspect, given the kinds that the fleet's faults target (``affected``).
+        """Return the extra resource kinds to inspect on ``platform``.
+
+        ``affected`` lists the resource kinds that the fleet injects faults into.
 
         The extra kinds are optional: any that cannot be read are skipped.
         """
@@ -119,7 +124,8 @@ def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
     """Return any extra kinds of resource that a read-only monkey needs to inspect.
 
-    ``affected`` lists the kinds that the fleet injects faults into. Some of the monkey's checks apply only to these.
+    ``affected`` lists the kinds that the fleet injects faults into. Some of the monkey's checks apply only to those
+    kinds.
     """
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 

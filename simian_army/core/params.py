@@ -52,7 +52,7 @@ class Param(PublicValue):
 
     @property
     def values(self) -> str:
-        """A description of the allowed values: ``0 to 60000 milliseconds``."""
+        """A description of the allowed values, such as ``0 to 60000 milliseconds``."""
         if self.choices:
             choices = f"{', '.join(map(str, self.choices[:-1]))} or {self.choices[-1]}"
             return f"list of {choices}" if get_origin(self.type) is list else choices

@@ -20,7 +20,7 @@ class Scopes(Value):
     lists: tuple[tuple[str, ...], ...]
 
     def __contains__(self, name: str) -> bool:
-        """Return True if this scope is allowed."""
+        """Return True if the patterns allow ``name``, which is a scope such as a namespace."""
         return all(matches_patterns(name, patterns) for patterns in self.lists if patterns)
 
     def exact(self) -> tuple[str, ...] | None:

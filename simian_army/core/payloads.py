@@ -145,7 +145,7 @@ class SelectedRow(Payload):
 
 
 class WarningRow(SelectedRow):
-    """A warning about the fault on a target."""
+    """A warning about one of the faults that a run selected."""
 
     warning: str = text("warning")
 
@@ -391,7 +391,7 @@ class IntentData(FaultData):
 
     @property
     def is_test(self) -> bool:
-        """True for a resilience test, which does not count as a fault."""
+        """True if the event is for a resilience test's pod rather than for an ordinary fault."""
         return self.fault == TEST_POD
 
     @property
@@ -483,7 +483,7 @@ class EndData(EventData):
 
     @property
     def reports_recovery(self) -> bool:
-        """True if the event closes a momentary fault, such as an eviction, and has the ``recovered`` field.
+        """True if this is the final event of a momentary fault, such as an eviction, and has a ``recovered`` field.
 
         That field holds the recovery time, or None if no recovery was observed.
         """
@@ -516,7 +516,8 @@ class CaseRow(Payload):
 class OutcomeData(EventData):
     """The payload of a JUDGED event, which records a fault's outcome.
 
-    - ``recovered``: the seconds that the group took to recover; None if unknown. ``limit``: the seconds allowed.
+    - ``recovered``: the recovery time of the target's group, in seconds; None if unknown. ``limit``: the recovery time
+      limit, in seconds.
     - ``group_seconds``: the recovery time of each of the groups the fault affected. ``unrecovered``: the groups that
       missed the limit.
     - ``result``: the result to report (see simian_army/results). Set only if it cannot be derived from ``outcome``.
@@ -562,7 +563,7 @@ class ResilienceData(EventData):
 
 
 class CauseRow(Payload):
-    """One cause of a failed run, with its remedy and who is responsible for the remedy."""
+    """One cause of a failed run, with its remedy (corrective action) and the remedy's owner."""
 
     why: str = text("why")
     remedy: str = text("remedy")
@@ -626,7 +627,7 @@ class FindingData(EventData):
     - ``state``: the finding's state, if a monkey reported the finding.
     - ``awaited``: the pending run that a rollout has triggered.
     - ``case``: the details of a rollback.
-    - ``cause``: the number of the remedy that a user closed with `simian analyse --done`.
+    - ``cause``: the number that identifies the remedy (corrective action) closed with `simian analyse --done`.
     """
 
     rule: str = text("rule")
@@ -730,7 +731,7 @@ class ConfigData(EventData):
 
 
 class ComparisonData(EventData):
-    """The payload of a COMPARED event, which adds to the history of a canary comparison.
+    """The payload of a COMPARED event: one record in a canary comparison's history.
 
     ``name`` identifies the comparison. Either ``entry`` holds the result of comparing two releases, or ``good`` names a
     release that was marked as good.

@@ -42,13 +42,15 @@ UNKNOWN_END = f"unknown; assume that {STAYS}"
 NOTHING_TO_REVERT = "nothing to revert, because the fault is a one-time action"
 """Default descriptions of what happens to an active fault if both the agent and the watchdog die.
 
-They apply to fault kinds that do not describe this in their ``without_agent`` attribute. ``UNKNOWN_END`` is used for
+A fault kind can override the default by setting its ``without_agent`` attribute. ``UNKNOWN_END`` is used for
 reversible faults, and ``NOTHING_TO_REVERT`` for all others.
 """
 
 
 class Plugin(Value):
-    """An installed plug-in. ``make`` is its class, or None if it is unusable, in which case ``error`` says why.
+    """An installed plug-in.
+
+    ``make`` is the plug-in's class. If the plug-in is unusable, ``make`` is None and ``error`` gives the reason.
 
     ``about`` is its description, by default the first paragraph of its docstring.
     """
@@ -75,13 +77,19 @@ class Plugin(Value):
         return kind
 
     def create_monkey(self, arguments: Mapping[str, Any], platform: str) -> Monkey:
-        """Create a monkey for a platform's targets. ``arguments`` is its ``with`` section in the configuration."""
+        """Create a monkey that targets the given platform.
+
+        ``arguments`` is the ``with`` section of the monkey's configuration.
+        """
         assert self.make is not None  # noqa: S101 - callers have checked it
         monkey: Monkey = self.make(**{**self.default_arguments(platform), **arguments})
         return monkey
 
     def default_arguments(self, platform: str) -> Mapping[str, str]:
-        """Return a monkey's default arguments on this platform, which its ``with`` section can override."""
+        """Return a monkey's default arguments for this platform.
+
+        The ``with`` section of the monkey's configuration can override them.
+        """
         fault = default_fault_of(self.make, platform)
         return {"fault": fault} if fault else {}
 
@@ -187,7 +195,8 @@ def all_installed() -> Mapping[str, Mapping[str, Plugin]]:
 def entry_points() -> Sequence[EntryPoint]:
     """Return the entry points of the packages that provide plug-ins.
 
-    This is twice as fast as ``importlib.metadata.entry_points``, which parses those of every installed package.
+    This is twice as fast as ``importlib.metadata.entry_points``, which parses the entry points of every installed
+    package.
     """
     packages = [
         package for package in distributions() if "[simian_army." in (package.read_text("entry_points.txt") or "")

@@ -144,7 +144,7 @@ def config_option() -> str:
 
 
 def for_others(command: str) -> str:
-    """Return a command for users on other machines, with a placeholder instead of the local configuration path."""
+    """Replace the local configuration path in ``command`` with a placeholder, for use on other machines."""
     option = config_option()
     return command.replace(option, f" -c {CONFIG}") if option else command
 

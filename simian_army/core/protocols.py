@@ -77,7 +77,9 @@ class Scene(RenamedValue):
 
 
 class Guard(Protocol):
-    """Decides whether a fault may happen. See `guard_options.py` for its optional attributes.
+    """A safety check that allows or denies a fault.
+
+    See `guard_options.py` for a guard's optional attributes.
 
     A guard's docstring states what it denies, as in "Deny faults on pods that are too young."
     """
@@ -235,8 +237,9 @@ class Platform(Protocol):
         The search covers the configured scopes (namespaces, regions or servers), plus any given in ``scopes``.
 
         Each target is paired with its mark, the signed record of the fault. Marks that belong to other fleets are
-        skipped. If any other mark lacks this fleet's signature for this exact target, None is yielded in its place,
-        and ``Target.facts["mark"]`` holds the unverified text, or an empty string if the target has only the label.
+        skipped. The remaining marks must be signed by this fleet for that exact target. If a mark is missing or fails
+        this check, the target is paired with None. ``Target.facts["mark"]`` then holds the mark's unverified text
+        (empty if the mark is missing).
 
         Raises:
             PlatformError: some targets could not be read. The readable ones have already been yielded.
@@ -246,7 +249,7 @@ class Platform(Protocol):
     def check(self, kinds: Sequence[FaultKind], selectors: Sequence[Selector] = ()) -> Iterable[Evidence]:
         """Test the connection, and the permissions that these faults and selectors need.
 
-        Yield the result of each test. The detail of a failed test explains how to fix it.
+        Yield the result of each test. If a test fails, the result's ``detail`` field explains how to fix the problem.
         """
         ...
 
@@ -260,7 +263,7 @@ class AnnouncedScope(Guard, Protocol):
         ...
 
     def includes(self, target: Target) -> bool:
-        """Return True if the owners were warned in advance of a fault on this target or its workload."""
+        """Return True if a fault on this target or its workload was announced to the target's owners in advance."""
         ...
 
 
@@ -325,7 +328,7 @@ class ConfiguredMonkey(Value, dict=True):
         """Return the distinct targets that the selectors match.
 
         Raises:
-            PlatformError: nothing could be read.
+            PlatformError: none of a selector's namespaces, regions or servers could be read.
         """
         return self.search()[0]
 

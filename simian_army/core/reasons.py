@@ -106,7 +106,9 @@ def reason_json(key: str, reason: Reason) -> dict[str, Any]:
 
 
 def read_reason(data: Mapping[str, Any], key: str, subject: str = "") -> Reason:
-    """Read the reason stored under ``key`` in event data, inferring its code if an earlier release stored none.
+    """Read the reason stored under ``key`` in an event's data.
+
+    Events from older versions of Simian Army have no reason code, so the code is inferred from the text.
 
     ``subject`` is passed to ``derive_reason``, and defaults to ``key``.
     """

@@ -52,8 +52,9 @@ def _parse_date(text: str) -> date:
 def spare_command(target: Target, *days: date) -> str:
     """Return the kubectl command that excludes a target from faults on these days (in the fleet's time zone).
 
-    For a pod it annotates the workload, because the pod may be replaced. Any other target is annotated directly. Dates
-    already on the object are preserved. The result is empty outside Kubernetes, or if no such command can be built.
+    For a pod, the command annotates the owning workload, because the pod may be replaced. Any other target is annotated
+    directly. Dates already on the object are preserved. The result is empty outside Kubernetes, or if no such command
+    can be built.
     """
     spared = workload_of(target)
     if target.platform != "kubernetes" or not is_kind(spared.kind):

@@ -335,7 +335,7 @@ class ObjectReference(NamedTuple):
 
 
 def with_workloads(target: Target, others: Iterable[Target]) -> Target:
-    """Return a copy of ``target`` with the workloads of ``others`` added to ``Target.facts``.
+    """Return a copy of ``target`` whose ``facts`` also list the workloads that ``others`` belong to.
 
     ``others`` are the other targets that a fault affects, such as the pods on a drained node.
     """

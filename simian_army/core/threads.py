@@ -54,7 +54,7 @@ class ThreadPools:
         self._pools = {name: ThreadPoolExecutor(size, name) for name, size in sizes.items()}
 
     def submit(self, pool: str, work: Callable[[], None]) -> None:
-        """Run ``work`` as soon as a thread in that pool is free."""
+        """Run ``work`` as soon as a thread in the named ``pool`` is free."""
         self._pools[pool].submit(work)
 
     def close(self) -> None:

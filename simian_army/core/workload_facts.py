@@ -117,7 +117,7 @@ class Placement(Value):
 
 
 class Autoscaler(Value):
-    """A workload's HorizontalPodAutoscaler, or the KEDA ScaledObject that created it.
+    """A workload's HorizontalPodAutoscaler (HPA), or the KEDA ScaledObject that created the HPA.
 
     ``least`` and ``most`` are its replica limits, and ``field`` names the object's field that holds the minimum.
     """
@@ -254,9 +254,9 @@ class MemberCount(Value):
         return self.after >= must_stay
 
     def has_room(self, floor: Floor) -> bool:
-        """Return True if the group can take the proposed fault on top of the active ones without violating ``floor``.
+        """Return True if the proposed fault and the active faults together would not violate ``floor``.
 
-        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget. Return False if we do not know
-        how many disruptions it allows.
+        ``floor`` is a lower limit on the group's size, such as a PodDisruptionBudget. Return False if the number of
+        allowed disruptions is unknown.
         """
         return floor.room is not None and floor.room >= len(self.still_ready | self.going)

@@ -1,4 +1,4 @@
-"""Small servers for the demo and for tests: Kubernetes, AWS and toxiproxy on 127.0.0.1."""
+"""Mock Kubernetes, AWS and toxiproxy servers that listen on 127.0.0.1, for the demo and for tests."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from simian_army.core.values import Value
 
 
 class EmbeddedServer(ABC):
-    """A server that runs in this process, from ``start`` to ``stop``."""
+    """An in-process server, controlled with ``start()`` and ``stop()``."""
 
     def __enter__(self) -> Self:
         self.start()

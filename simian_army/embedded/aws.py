@@ -57,9 +57,9 @@ class RecordedRequest(Value):
 class CloudServer(EmbeddedServer):
     """An embedded AWS server, backed by moto. A process can run only one at a time.
 
-    ``asked`` records every handled request, except dry runs and those that created the demo's instances;
-    ``writes`` records only the write requests among them. ``additions`` are handlers that receive each request, in
-    order, before moto does.
+    ``asked`` is the request log. It omits dry runs and the requests that created the demo's instances. ``writes`` is
+    the same log without the read requests. ``additions`` are handlers that receive each request, in order, before moto
+    does.
     """
 
     def __init__(self) -> None:

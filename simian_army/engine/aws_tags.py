@@ -8,7 +8,9 @@ from simian_army.core.text import maybe_quoted
 
 
 def tag_command(target: Target, place: tuple[str, str], key: str, value: str | None) -> str:
-    """Return the command that tags the target or a parent resource, or removes the tag if no value is given.
+    """Return the AWS CLI command that sets a tag on the target or on a parent resource.
+
+    If ``value`` is None or empty, the command removes the tag instead.
 
     ``place`` is the kind and identifier of the resource to tag. The identifier is a name for an instance or Auto
     Scaling group, and an ARN for any other resource.

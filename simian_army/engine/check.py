@@ -26,7 +26,7 @@ LOOK_BACK = timedelta(days=8)
 """Guards receive at least this much fault history. A guard can define ``looks_back_to`` to request more."""
 
 NAMESPACE = "namespace"
-"""The guard name reported for the check that confines a GameDay's faults to its namespace."""
+"""The name of the check that keeps a GameDay's faults in its namespace, as shown in guard verdicts."""
 
 
 def check_fault(
@@ -142,7 +142,7 @@ def scene_of(
 
 
 def history_start(context: CheckContext, now: datetime) -> datetime:
-    """Return the start of the period in which the guards need to look for past faults."""
+    """Return the start of the lookback window in which the guards search for past faults."""
     starts = (options.looks_back_to for options in context.guards.options)
     return min([now - LOOK_BACK, *(start(now) for start in starts if start)])
 

@@ -43,7 +43,10 @@ class Due(Value):
         return max(want, 1) if self.groups else want
 
     def named(self) -> list[str]:
-        """Return the sorted group names for a ledger event. A long list is cut short and ends with "N more"."""
+        """Return the sorted group names to record in a ledger event.
+
+        A long list is truncated and ends with "N more".
+        """
         names = sorted(self.groups)
         more = len(names) - NAMED
         return [*names[:NAMED], f"{more} more"] if more > 0 else names
@@ -70,7 +73,8 @@ class DueAfter(Value):
     """Finds the groups that are due for a fault, according to the ``due_after`` settings.
 
     - ``fleet``: a group is due after this long without a fault from any monkey. None disables this check.
-    - ``monkeys``: an interval for each monkey. A group is also due after that long without a fault from that monkey.
+    - ``monkeys``: intervals by monkey name. A group is also due if a monkey has not injected a fault into it within
+      that monkey's interval.
     - ``cluster_uid``: the current cluster. Faults in other clusters do not count.
     """
 
@@ -160,7 +164,8 @@ class OptInHistory(Struct):
     def forget(self, groups: Collection[str], event_factory: EventFactory, entry: str) -> None:
         """Record that these groups are no longer opted in to faults, as observed by the monkey named ``entry``.
 
-        A group is skipped if a different monkey recorded its opt-in, because it may still be opted in to that monkey.
+        Groups whose opt-in was recorded by another monkey are skipped, because they may still be opted in to that
+        monkey.
 
         Raises:
             LedgerError: the ledger cannot be written.

@@ -1,8 +1,10 @@
-"""Take a fault through all its steps, from finding a target to reverting the fault. Read this file first.
+"""Manage a fault's lifecycle, from finding a target to reverting the fault.
+
+Read this file first.
 
 The steps are find, screen, select, check, prepare, record, inject, observe and hold. They are implemented by the
-modules in this package. `find.py` covers the first two: it lists the targets and filters out the ineligible ones. An
-agent starts this work shortly before a run is due. `hold.py` waits in the background, then reverts the fault.
+modules in this package. `find.py` covers the first two: it lists the targets and filters out the ineligible ones. The
+agent starts these two steps shortly before a run is due. `hold.py` waits in the background, then reverts the fault.
 """
 
 from __future__ import annotations

@@ -227,8 +227,9 @@ class GroupRecoveryCheck(Struct):
     def release_waiting(self) -> None:
         """Record any postponed fault outcomes that are now ready.
 
-        An outcome is postponed while the affected pods are being checked for crashes. After ``close``, all outcomes
-        are ready. If the run's steady-state probes are still running, the outcome is buffered until they finish.
+        An outcome is postponed while the affected pods are being checked for crashes. Once ``close`` has been called,
+        outcomes no longer wait for that check. If the run's steady-state probes are still running, the outcome is
+        buffered until they finish.
         """
         with self._lock:
             waiting = dict(self._waiting)
@@ -260,7 +261,7 @@ class GroupRecoveryCheck(Struct):
         return now - self._waiting_since < MAX_REVERT_WAIT
 
     def _due_groups(self) -> list[list[PendingResult]]:
-        """Return the faults that are due for a check, batched by group."""
+        """Return a list of pending fault results for each group that is due for a recovery check."""
         now, groups = self.context.clock.monotonic(), dict[Key, list[PendingResult]]()
         with self._lock:
             for pending in sorted(self._pending.values(), key=lambda pending: pending.since + pending.limit):

@@ -287,7 +287,10 @@ class FaultHolder:
         self.pods.forget(held)
 
     def stop(self, grace: float, reason: str = "this process was stopped") -> list[HeldFault]:
-        """Revert active faults, waiting up to ``grace`` seconds, then stop the threads. Return any faults left over."""
+        """Revert active faults, waiting up to ``grace`` seconds, then stop the background threads.
+
+        Return the faults that are still active.
+        """
         with self._lock:
             self._stop_reason = Reason(Code.SHUTDOWN, reason)  # for injections that are still in progress
             self.end("", self._stop_reason)
@@ -411,7 +414,7 @@ class FaultHolder:
             self._run("pods", read)
 
     def _write(self, *events: AuditEvent) -> None:
-        """Write events to the ledger. If an event records a fault's outcome, first add what happened to the pods."""
+        """Write events to the ledger, attaching a report on the affected pods to each fault outcome event."""
         self._outbox.write(*map(self.pods.with_report, events))
 
     def _revert(self, batch: Sequence[OpenFault]) -> None:

@@ -64,7 +64,8 @@ def _follow(
 ) -> FaultUpdate | None:
     """Check on a slow, irreversible fault: has it taken effect, and has the workload recovered?
 
-    This does not wait. If we did not know whether the injection succeeded, seeing its effect confirms that it did.
+    This checks once, without waiting. If the injection's outcome was unknown, an observed effect confirms that it
+    succeeded.
     """
     held, fault = open_fault.held, open_fault.held.fault
     takes = context.kinds.options[fault.kind].effect_takes
@@ -99,7 +100,10 @@ def _follow(
 
 
 def _record_effect(context: CheckContext, open_fault: OpenFault, seen: Evidence, write: Callable[..., None]) -> None:
-    """Record that the fault's effect was observed. If the injection's result was unknown, record its success too."""
+    """Record that the fault's effect was observed.
+
+    If it was not known whether the injection had succeeded, also record that it did.
+    """
     held, fault = open_fault.held, open_fault.held.fault
     confirmed = "the injection succeeded: the fault's effect was observed"
     details = (

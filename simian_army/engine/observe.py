@@ -1,6 +1,6 @@
 """Verify that a fault has its intended effect, both right after the injection and while the fault is active.
 
-This is step 8 of a monkey's run.
+This is step 8 of a monkey's run (see ``engine.py``).
 """
 
 from __future__ import annotations

@@ -139,7 +139,7 @@ class WorkloadHistory(Struct):
     _ready_since: list[datetime] = field(default_factory=list)  # when each pod in the first listing became ready
 
     def replace(self, pods: Sequence[PodState]) -> None:
-        """Apply a full listing of the workload's pods."""
+        """Update the history from a complete list of the workload's pods, treating unlisted pods as deleted."""
         with self.lock:
             for uid in self.pods.keys() - {pod.target.id for pod in pods}:
                 self._add(self.pods[uid].latest, is_gone=True)

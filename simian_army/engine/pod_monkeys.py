@@ -108,7 +108,7 @@ def commands_for(monkeys: Sequence[PodMonkey], pod: Target, workload: Target) ->
 def _faults_for(monkeys: Sequence[PodMonkey], pod: Target) -> Iterator[tuple[str, str, bool]]:
     """Yield ``(fault kind, monkey name, is_one_of_several)`` for each fault that may be injected into the pod.
 
-    ``is_one_of_several`` is True if the monkey also has other fault kinds.
+    ``is_one_of_several`` is True if the monkey can inject more than one kind of fault.
     """
     for monkey in monkeys:
         entry = monkey.entry

@@ -115,7 +115,7 @@ class PodWatch(Struct):
 
     - ``sources``: the objects that read pods, by platform.
     - ``has_opted_in``: returns whether a pod has opted in to a fault.
-    - ``revert``: ends a fault, given its run, the reason and its target id.
+    - ``revert``: ends a fault; called as ``revert(run_id, reason, target_id)``.
     """
 
     context: MeasureContext
@@ -153,8 +153,8 @@ class PodWatch(Struct):
     def due_reads(self, held: HeldFault | None = None) -> list[Callable[[], None]]:
         """Return callbacks for the work that is due: starting to watch a fault's pods, or finding their callers.
 
-        Pass ``held`` to get the work for that fault only. This method never blocks. It takes a lock for each callback,
-        and only the callback releases it, so be sure to run them all.
+        Pass ``held`` to get the work for that fault only. This method never blocks. The caller must run every callback,
+        because each one releases a lock that this method acquired.
         """
         faults = filter(None, [self._faults.get(held.key)] if held else list(self._faults.values()))
         steps = [(watched, self._next_read(watched)) for watched in faults]
@@ -204,7 +204,7 @@ class PodWatch(Struct):
             return is_waiting and not any(crash.fails for crash in self._crashes(watched))
 
     def with_report(self, event: AuditEvent) -> AuditEvent:
-        """Return a fault's outcome (JUDGED) event with a report on the affected pods, and stop watching those pods.
+        """Return a copy of a fault's outcome (JUDGED) event with a report on the affected pods, and stop watching them.
 
         A pod crash can turn the outcome into a failure. Events other than outcomes are returned unchanged.
         """

@@ -185,7 +185,10 @@ def record_dry_run(context: EngineContext, run: Run, checked: CheckedFault) -> N
 
 
 def record_pending(context: EngineContext, run: Run, checked: CheckedFault, max_wait: timedelta) -> datetime:
-    """Record that the fault awaits approval, and return the deadline. The leader injects approved faults."""
+    """Record that the fault is waiting for approval, and return the approval deadline.
+
+    If the fault is approved, the leader agent injects it.
+    """
     pending = PendingApproval(run, checked.fault, context.clock.now() + max_wait)
     data = to_event_data(pending) | _checks_data(checked) | subjects_data((), checked.identity)
     context.ledger.append(context.event_factory.create(Phase.PENDING, run, checked.fault.target, data))

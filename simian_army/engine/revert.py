@@ -27,7 +27,7 @@ STUCK_AFTER = 6
 """The number of failed reverts after which a fault is reported as stuck. Retries continue after that."""
 
 UNDER_WAY_EVERY = 1.0
-"""Seconds between two checks of a revert that the platform is still carrying out."""
+"""The polling interval, in seconds, for a revert that is still in progress on the platform."""
 
 UNDER_WAY_LIMIT = 600.0
 """Seconds after which a revert in progress counts as failed. AWS takes minutes to stop and start an instance."""
@@ -52,12 +52,12 @@ class OpenFault(Struct):
     - ``alone``: True if the fault must be reverted individually, because its whole batch failed.
     - ``unchecked_since``: when the opt-in checks began to fail; None while they succeed.
     - ``problem``: the problem that the last check found.
-    - ``elsewhere``: if the last revert went to the wrong cluster, account or server, a message that names both the
-      wrong one and the right one.
+    - ``elsewhere``: an error message, set if the last revert was attempted on the wrong cluster, account or server. It
+      names both the actual and the expected location.
     - ``judged``: True if the fault's result has been or will be recorded.
     - ``effect_seen``: True if the fault's effect was observed.
     - ``looks_in_vain``: the number of earlier checks that found no effect.
-    - ``inconclusive``: why the fault's outcome would prove nothing; empty if there is no such reason.
+    - ``inconclusive``: why the outcome is inconclusive, for example because the fault had no effect; otherwise empty.
     """
 
     held: HeldFault
@@ -110,7 +110,7 @@ class OpenFault(Struct):
                 self.end(Reason(Code.NO_EFFECT, f"the fault had no effect: {evidence.detail}"))
 
     def note_ending(self, evidence: Evidence) -> None:
-        """Set ``end_reason`` if ``evidence`` shows that the fault has ended on its own, as an FIS experiment can.
+        """Set ``end_reason`` if ``evidence`` shows that the fault (such as an FIS experiment) ended on its own.
 
         If the fault was already being stopped early, for example by a halt, the existing reason is kept unless
         ``evidence`` shows a steady-state failure.
@@ -127,7 +127,7 @@ class OpenFault(Struct):
             self.end_reason = self.inconclusive = Reason(Code.NOT_AS_PLANNED, text)
 
     def unchecked_too_long(self, now: float) -> Reason:
-        """Return a reason to end the fault if checks of the target's opt-in have been failing for too long.
+        """Return a reason to end the fault if the target's opt-in status has gone unconfirmed for too long.
 
         Otherwise, return an empty reason.
         """

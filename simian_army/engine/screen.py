@@ -20,7 +20,7 @@ from simian_army.engine.context import CheckContext
 from simian_army.engine.outcome import Candidates
 
 OPT_IN = "opt-in"
-"""The name of the guard that checks the consent of a target's owner."""
+"""The name of the guard that checks whether a target's owner has opted in."""
 
 GUARD = "applies"
 """The value of ``Verdict.guard`` for denials that do not come from any single guard.
@@ -30,7 +30,7 @@ It is used when a fault does not apply to a target, and when denials from differ
 
 
 def screen_targets(context: CheckContext, entry: ConfiguredMonkey, found: Sequence[Target]) -> Candidates:
-    """Return which of the found targets are eligible, and why the others are not."""
+    """Return the targets in ``found`` that are eligible for a fault, and the reasons for excluding the rest."""
     spared: Counter[tuple[str, str]] = Counter()
     eligible: list[Target] = []
     consenting, refusing = set[str](), set[str]()

@@ -1,7 +1,8 @@
 """Choose faults and targets at random. The same seed and candidates always give the same choice.
 
 This is step 3 of a monkey's run (see ``engine.py``). A monkey normally selects from one pool of all eligible targets.
-If it has a pace, such as one fault per group every five days, it selects from each group separately.
+If it has a per-group fault frequency, such as one fault per group every five days, it selects from each group
+separately.
 """
 
 from __future__ import annotations

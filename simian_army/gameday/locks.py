@@ -71,7 +71,7 @@ class DayLocks(Value):
             self._file_lock(name).path.unlink()
 
     def is_kept(self, day: GameDayProgress) -> bool | None:
-        """Return whether a live process holds the game day's lock; None if that cannot be determined from here."""
+        """Return whether a live process holds the game day's lock, or None if this process cannot check the lock."""
         if day.is_lock_shared and self.on_server:
             try:
                 return self.on_server(day.lock).is_taken()

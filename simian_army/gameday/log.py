@@ -74,9 +74,9 @@ class NewOrder(Exception):
 class GameDayLog(Value):
     """Reads and writes the progress of game days in the ledger.
 
-    Dry runs and real runs are tracked separately, so one never resumes the other. ``led_since`` is the ledger row at
-    which this process began running the game day. If it is set, writes raise `AlreadyLed` after another process has
-    taken over.
+    Dry runs and real runs are tracked separately, so one never resumes the other. ``led_since`` is the ledger's
+    sequence number from when this process began running the game day. If ``led_since`` is set and another process later
+    takes over, writes raise `AlreadyLed`.
     """
 
     ledger: Ledger

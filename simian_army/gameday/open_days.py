@@ -95,7 +95,7 @@ def how_to_resume(day: GameDayProgress) -> str:
 
 
 def _position(day: GameDayProgress, last_heard: datetime) -> tuple[int, datetime, datetime | None]:
-    """Return the ``step``, ``since`` and ``pause_until`` fields of a game day's `OpenDay`."""
+    """Return a game day's position as ``(step, since, pause_until)``, for use in an `OpenDay`."""
     if day.wait and day.next_step:
         return day.next_step, day.wait.since, day.wait.until if day.wait.what == FOR_TIME else None
     if not day.current:

@@ -44,7 +44,7 @@ FOR_TIME, FOR_PERSON, FOR_RESUME = "pause", "person", "halt"
 class Waiting(Value):
     """Why a game day is waiting before its next step. ``why`` is a message, such as ``halted by ann: incident 7``.
 
-    For a pause, ``until`` is when the pause ends. For any other wait, it is the deadline after which the game day ends.
+    For a timed pause, ``until`` is when the pause ends. Any other wait times out at ``until``, which ends the game day.
     """
 
     what: str
@@ -114,7 +114,7 @@ class GameDayProgress(Struct):
     - ``key``: for a GameDay resource, a unique key in the ledger that prevents the same plan from starting twice.
     - ``lock``: the name of the leader's lock. ``is_lock_shared``: True if the lock is visible to other machines.
     - ``current``: the step that started last. ``wait``: why the next one has not started.
-    - ``held_because``: why the next step is waiting for a command even though the plan does not require one.
+    - ``held_because``: the reason for an unplanned wait for confirmation before the next step, such as "paused by ann".
     - ``is_released``: True once a user has allowed the waiting step to start.
     - ``turn``: the ledger row of the last relevant state change. Like a ``resourceVersion``, it is used to reject
       commands that are based on an outdated state.
@@ -165,7 +165,7 @@ class GameDayProgress(Struct):
         return next((order for order in self.orders if order.order == STOP), None)
 
     def skipped_by(self, number: int) -> str:
-        """Return who skipped a step while it was running, or an empty string."""
+        """Return the user who skipped this step while it was running, or an empty string if no one did."""
         orders = (order for order in self.orders if (order.order, order.number) == (SKIP, number))
         return next((order.by for order in orders if order.row > self.step(number).row), "")
 
@@ -226,7 +226,7 @@ def order_text(order: Order) -> str:
 
 
 def state_of(stored: object) -> str:
-    """Return the state of a step or game day. If it was stored under an old name, return the current name."""
+    """Return the stored state of a step or game day, translating legacy state names to current ones."""
     return STATES.get(str(stored), str(stored))
 
 

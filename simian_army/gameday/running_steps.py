@@ -59,7 +59,7 @@ class StepExecutor(Protocol):
     """Injects and reverts a step's faults, either in this process or through the running agent."""
 
     def run_step(self, step: Step, day: GameDayProgress, number: int) -> None:
-        """Run a step, after recording its start. Return once all its faults are injected, or after a minute.
+        """Record the start of a step, run the step, and wait up to a minute for all its faults to be injected.
 
         Raises:
             SimianError: the step cannot start; nothing was injected.

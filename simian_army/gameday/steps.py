@@ -73,7 +73,9 @@ def step_of(data: Mapping[str, Any]) -> Step:
 
 
 class GameDayPlan(Value):
-    """A complete game day. ``digest`` is the SHA-256 of its file.
+    """The definition of a game day, including all its steps.
+
+    ``digest`` is the SHA-256 hash of the game day file.
 
     A plan can also come from a GameDay resource. In that case, ``file`` is only a display name, and ``key`` prevents
     the game day from starting twice, because the ledger accepts each key only once.

@@ -60,14 +60,15 @@ PROTECTS = QuorumGuard.name
 """The name of the one guard whose denials are worth demonstrating in a game day.
 
 Denied faults are normally not suggested. But a denial by the quorum guard shows that the workload is protected, so the
-fault is suggested as a step that expects to be denied. This applies only if no other guard objects, ignoring the budget
-and any temporary denials.
+fault is suggested as a step that expects to be denied. The step is suggested only if no other guard denies the fault.
+Budget denials and temporary denials do not count.
 """
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")
 """These faults are suggested even if the quorum guard would deny them, to show that the guard protects the workload.
 
-Other faults are used for this purpose only if the game day would otherwise have fewer than ``FEWEST_STEPS`` steps.
+Any other fault that this guard would deny is suggested only if the game day would otherwise have fewer than
+``FEWEST_STEPS`` steps.
 """
 
 RELATED = {

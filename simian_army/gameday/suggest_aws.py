@@ -20,7 +20,10 @@ The order matters: if several matching resources support zonal shifts, a shift i
 """
 
 ZONE_HOLD = timedelta(minutes=15)
-"""How long a zonal shift lasts. It is long, because clients keep connections and cached addresses for minutes."""
+"""The duration of a zonal shift.
+
+The shift must outlast clients' open connections and cached addresses, which can persist for minutes.
+"""
 
 FIS_NEEDS = timedelta(minutes=1)
 """Extra time for an AWS FIS experiment's actions to start and finish."""

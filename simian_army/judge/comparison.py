@@ -68,7 +68,7 @@ class ComparisonSettings(Value):
         return tuple(metric.name for metric in self.metrics)
 
     def check(self, fault: Fault, group: Sequence[Target]) -> str:
-        """Check, before injecting a fault, that the pods or instances it affects are comparable with the others.
+        """Before injection, check that the pods or instances a fault will affect are comparable to unaffected ones.
 
         Return the reason if they are not, and an empty string if they are.
         """

@@ -26,7 +26,7 @@ SURE = 0.01
 DOUBTFUL = 0.1
 
 FALSE_FAILS = 0.005
-"""The accepted probability that any of the metrics fails the comparison by chance."""
+"""The acceptable false-positive rate: the probability that at least one metric fails purely by chance."""
 
 CAUTION = 2.0
 """How many standard errors to add to a metric's estimated autocorrelation, in case the estimate is too low."""
@@ -101,7 +101,7 @@ def _describe_idle(metric: Metric, affected: Series, unaffected: Series, present
 
 
 def _describe_end(affected: Series, unaffected: Series) -> str:
-    """Detect whether only the affected group has stopped reporting data, which can indicate a crash.
+    """Check whether the affected group stopped reporting data but the control group did not (a possible crash).
 
     Return a message if so, and an empty string if not.
     """

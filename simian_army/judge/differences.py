@@ -32,8 +32,8 @@ def is_number(value: float | None) -> bool:
 def difference(metric: Metric, affected: float | None, unaffected: float | None) -> float | None:
     """Return how much worse the ``affected`` value is than the ``unaffected`` one; None if either is missing.
 
-    The result is the logarithm of their ratio, or their difference if the threshold is absolute. Ratios of negative
-    numbers are meaningless, and count as missing.
+    If the metric's threshold is absolute, the result is the difference between the values. Otherwise, it is the
+    logarithm of their ratio. Ratios of negative numbers are meaningless, and count as missing.
     """
     if affected is None or unaffected is None or not (math.isfinite(affected) and math.isfinite(unaffected)):
         return None

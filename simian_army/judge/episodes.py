@@ -30,10 +30,10 @@ at 4 times the threshold score 20 * (4 - 1) = 60.
 """
 
 REFERENCE = 2.0
-"""The cut-off used to find the worst range of samples, as a multiple of the metric's threshold.
+"""The cut-off for finding when a metric regressed the most, as a multiple of the metric's threshold.
 
-The cut-off is subtracted from each sample, and the range with the highest sum is the worst. In the CUSUM algorithm, the
-cut-off is called the reference value.
+The search subtracts the cut-off from each sample, then picks the range of consecutive samples with the highest sum. In
+the CUSUM algorithm, the cut-off is called the reference value.
 """
 
 MIN_PRIOR, MAX_PRIOR = 5.0, 15.0

@@ -78,7 +78,10 @@ class RunningTest:
         self._affected = self._unaffected = 0.0
 
     def add(self, affected: float | None, unaffected: float | None) -> None:
-        """Add a pair of measurements. Every ``length`` pairs are averaged into one independent sample."""
+        """Add a pair of measurements.
+
+        Each batch of ``length`` consecutive pairs is averaged into one independent sample.
+        """
         self._seen += 1
         if is_number(affected) and is_number(unaffected):
             self._pairs += 1

@@ -151,7 +151,7 @@ class Judge:
         return [track.evidence for track in self._tracks]
 
     def conclude(self) -> Judgement:
-        """Return the final judgement over all samples, at the planned end or after an early stop."""
+        """Return the final judgement, based on all samples, once the comparison has finished or stopped early."""
         results = correct_for_chance([track.conclude(self.rules) for track in self._tracks])
         answer = judgement(self.metrics, results, self.rules, self._samples, self._stop)
         kept = [track.with_series(result) for track, result in zip(self._tracks, results, strict=True)]

@@ -195,7 +195,8 @@ def _result(metric: Metric, found: Classification) -> MetricResult:
 def _name_bad(results: Sequence[MetricResult]) -> str:
     """Return a message that names the first regressed metric, and states how many others regressed.
 
-    If none regressed, describe the metrics without data instead. If there are none of those, return an empty string.
+    If none regressed, describe the metrics without data instead. If no metric regressed or lacks data, return an empty
+    string.
     """
     bad = [result for result in results if result.status == "harmed"] or [
         result for result in results if result.status == "missing"

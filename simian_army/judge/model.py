@@ -171,7 +171,7 @@ class Judgement(Value):
       the fault.
     - ``every``: the seconds between measurements.
     - ``threshold``: how much ``evidence`` of a regression it takes to stop the fault. Applies to ``guard`` metrics.
-    - ``omitted``: the number of metrics left out of ``metrics``, because they passed or others were worse.
+    - ``omitted``: the number of metrics left out of ``metrics`` because they passed or were not among the worst.
     - ``recovered``: how many seconds the affected pods or instances took to return to their baseline; None if they did
       not return or the time is unknown. ``recovery`` describes the recovery in words, unless ``reason`` already does.
     """

@@ -59,7 +59,7 @@ def nothing_compared(releases: Releases, reason: str) -> Compared:
 
 
 class _Samples(Value):
-    """The results of all queries for both releases."""
+    """The results of all queries for the new and old releases."""
 
     releases: Releases
     new: Sequence[ByLabels]
@@ -171,7 +171,10 @@ class NamedComparison(Value):
         return [is_running(n) for n in range(count)]
 
     def _witnesses(self) -> list[int]:
-        """Return the indexes of the queries that have data only while a release is running."""
+        """Return the indexes of the queries that can show whether a release is running.
+
+        These queries return no data when the release is down.
+        """
         source, numbers = self.settings.source, range(len(self.settings.metrics))
         exact = [n for n in numbers if not (source.texts and _has_fallback(source.texts[n]))]
         always = [n for n in exact if not source.missing or source.missing[n] is None]

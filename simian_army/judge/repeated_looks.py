@@ -28,7 +28,7 @@ from simian_army.judge.judge import judgement
 from simian_army.judge.model import Judgement, Metric, MetricResult, MetricStatus, Rules, Series
 
 FALSE_FAILS = 0.005
-"""The accepted probability of failing a release whose metrics are all within their thresholds."""
+"""The acceptable false-positive rate: the chance of failing a release whose metrics are all within their thresholds."""
 
 FALSE_PASSES = 0.05
 """The accepted risk of missing a large regression. "Large" means at least ``RULED_OUT * threshold``."""
@@ -46,7 +46,10 @@ MOST_ALIKE = 0.8
 """The cap on the estimated autocorrelation."""
 
 LATEST = 3
-"""The number of recent samples to check for a regression that has just started. Such a regression prevents a pass."""
+"""The number of recent samples to check for a regression that has just started.
+
+If their mean regression exceeds ``RULED_OUT * threshold``, a metric that would otherwise pass is inconclusive.
+"""
 
 
 def judge_so_far(

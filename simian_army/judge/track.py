@@ -1,4 +1,4 @@
-"""The running state of one metric as its samples arrive."""
+"""Track the evidence that a metric has regressed, updating it as each sample arrives."""
 
 from __future__ import annotations
 
@@ -87,12 +87,12 @@ class Track:
         return self.harm
 
     def harm_by_evidence(self) -> str:
-        """Record that the statistical evidence of harm has reached the threshold, and return the reason."""
+        """Record that the statistical test found a regression in this metric, and return a message describing it."""
         self.harm = f"exceeded the threshold in {self.test.worse} of {self.test.samples} samples"
         return self.harm
 
     def conclude(self, rules: Rules) -> MetricConclusion:
-        """Return the metric's final conclusion over all its samples."""
+        """Return the final result for the metric, based on all its samples."""
         conclusion = conclude_metric(
             self.metric, self.affected, self.unaffected, rules, self.baseline.length if self.baseline else None
         )

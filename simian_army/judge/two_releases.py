@@ -148,9 +148,9 @@ def _groups(measured: Measured) -> tuple[list[Series], list[Series]]:
 def _is_same_release(last: Entry, measured: Measured, digest: str) -> bool:
     """Return whether this comparison measures the same release as the previous comparison.
 
-    That is the case if the samples are identical, or if they come from a server and the two periods overlap. A release
-    runs for the whole compared period, so overlapping periods must belong to the same release. Overlap is ignored for
-    files, whose timestamps may be synthetic.
+    That is the case if the samples are identical, or if they come from a server and the two periods overlap. Each
+    comparison period covers a single release, so overlapping periods must belong to the same release. Overlap is
+    ignored for files, whose timestamps may be synthetic.
     """
     began = measured.buckets.start if measured.buckets and measured.queries else math.inf
     return last.digest == digest or (last.at is not None and began < last.at.timestamp())

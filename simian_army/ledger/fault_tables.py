@@ -181,7 +181,7 @@ def replay_stopped_groups(rows: OutcomeRows, row: Row) -> None:
 
 
 def read_outcomes(connection: Connection) -> OutcomeRows:
-    """Return the contents of the outcomes table (``lines``)."""
+    """Return all rows of the ``lines`` table, which stores the outcomes."""
     return _to_outcomes(connection.rows("SELECT * FROM lines"))
 
 

@@ -74,7 +74,10 @@ class HeadFile:
             raise LedgerError(f"the ledger's head file {self.path} cannot be written: {error}") from error
 
     def advance(self, head: Head, hash_of_row: HashOfRow) -> None:
-        """Record ``head`` as the ledger's newest row. Errors are only logged, because an outdated file is harmless."""
+        """Save ``head``, the number and hash of the ledger's newest row, to the head file.
+
+        Errors are logged rather than raised, because an outdated head file is harmless.
+        """
         try:
             with self._locked() as has_lock:
                 if has_lock and self._may_advance(head, hash_of_row):

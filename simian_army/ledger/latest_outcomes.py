@@ -69,7 +69,7 @@ def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tupl
     were affected only indirectly. Older events may appear too, so callers must keep the last one for each combination.
 
     Each event comes with data from the fault's INTENDED event, which records the workloads tested and their location.
-    Outcomes without that event are skipped, and so are dry runs.
+    Dry runs are skipped, as are outcomes that have no INTENDED event.
 
     If ``embedded`` is True, yield events from the built-in demo servers instead of from real platforms.
 

@@ -217,7 +217,7 @@ class SqlLedger(Struct):
         return [(from_row(row), Phase(row["latest"])) for row in rows]
 
     def stopped_groups(self) -> Collection[str]:
-        """Return the blocked groups, such as Deployments. Each gets no faults until its failed run is analysed.
+        """Return the groups, such as Deployments, in which faults are blocked until a failed run is analysed.
 
         The oldest ledger format does not track blocked groups, so the result is empty for such a ledger.
         """
@@ -242,7 +242,7 @@ class SqlLedger(Struct):
     def query(
         self, *, run: str = "", entry: str = "", phase: str = "", since: datetime | None = None, after: int = 0
     ) -> Iterable[AuditEvent]:
-        """Return the events that match all arguments, in order."""
+        """Return the events that match all of the given filters, oldest first."""
         return list(self.read({"run": run, "entry": entry, "phase": phase}, since=since, after=after))
 
     def read(
@@ -320,7 +320,10 @@ class SqlLedger(Struct):
         return [from_row(row) for row in rows]
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return an upper bound on the row number of a monkey's latest failure, or 0 if it has never failed.
+        """Return the row number of a monkey's latest failure, or 0 if it has never failed.
+
+        If `simian analyse` recorded an analysis for the monkey after that failure, return the row number of the latest
+        analysis instead.
 
         ``entry`` is the monkey's name.
         """
@@ -359,7 +362,7 @@ class SqlLedger(Struct):
             return connection.value(query, since=to_timestamp(since)) or 0
 
     def start_of_runs(self, since: datetime) -> int:
-        """Return the row number after which to start reading, to cover all runs active at or after ``since``.
+        """Return a row number that precedes all events of the runs that were active at or after ``since``.
 
         Those runs may have started long before ``since``, so the row may be much older. If there are very many events
         after ``since``, return 0: reading the whole ledger is then faster than searching for the row.

@@ -1,6 +1,6 @@
 """The PostgreSQL ledger backend: events are ordered across all processes, and calls time out after five seconds.
 
-PostgreSQL has the same tables and hash chain as SQLite.
+This backend uses the same tables and hash chain as the SQLite backend.
 
 - **Order.** One process writes at a time, because each row needs the previous row's hash. The writer holds an advisory
   lock until it commits; a table lock would also block vacuum. Writes use READ COMMITTED, because a snapshot taken
@@ -116,7 +116,7 @@ class PostgresDatabase(Database):
 
 
 def connect_options(url: DatabaseUrl) -> dict[str, Any]:
-    """Return the arguments with which the driver connects to a URL.
+    """Convert a database URL to psycopg connection arguments.
 
     A URL can list several servers, as ``?host=a,b&port=1,2`` or as ``?host=a:1&host=b:2``.
     """
@@ -173,10 +173,12 @@ class TimeLimit(threading.local):
         return min(TIMEOUT, self._deadline - self._clock.monotonic())
 
     def watch(self, steps: Generator[Any, Any, T]) -> Generator[Any, Any, T]:
-        """Wrap the driver's generator, which yields whenever it waits for the server, to enforce the timeout.
+        """Enforce the timeout on a psycopg operation.
+
+        ``steps`` is the operation's generator, which yields whenever it waits for the server.
 
         Raises:
-            TimeoutError: the server was silent for too long.
+            TimeoutError: the server did not respond in time.
         """
         try:
             waits_for = next(steps)
@@ -193,7 +195,7 @@ class TimeLimit(threading.local):
 
 
 def _connection_type(time_limit: TimeLimit) -> type[psycopg.Connection[Any]]:
-    """Return a connection class that closes the connection when the server is silent for too long."""
+    """Return a connection class that disconnects if the server does not respond within the time limit."""
 
     class ConnectionWithTimeLimit(psycopg.Connection[Any]):
         def wait(self, gen: Any, interval: float = _CHECK_INTERVAL, *_: Any, **__: Any) -> Any:

@@ -105,7 +105,7 @@ def read_attempt_data(row: Row) -> tuple[datetime, IntentData]:
 
 
 def read_subject_data(row: Row, column: str) -> IntentData:
-    """Return which workloads a fault tested, and where, according to its INTENDED event.
+    """Read the tested workloads and their location from a fault's INTENDED event.
 
     ``row[column]`` must hold that event's JSON data. Only the keys in ``SubjectKeys`` are decoded.
 

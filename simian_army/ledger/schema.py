@@ -1,4 +1,4 @@
-"""Create the ledger's tables, and migrate those of older versions.
+"""Create the ledger's tables, and migrate tables created by older releases.
 
 ``events`` is the ledger itself. ``open_faults`` and ``lines`` are derived from it and written in the same transaction,
 to make queries for active faults fast. `simian audit verify` compares these two tables with the events.
@@ -62,7 +62,7 @@ APPEND_ONLY = {
         FOR EACH STATEMENT EXECUTE FUNCTION events_append_only()""",
     ),
 }
-"""Triggers that refuse to change or delete an event."""
+"""SQL triggers that prevent events from being updated or deleted."""
 
 OPEN_FAULTS = (
     """

@@ -14,7 +14,7 @@ from simian_army.ledger.database import Connection, Database
 from simian_army.ledger.url import DatabaseUrl
 
 LOCK_TIMEOUT_MS = 10_000
-"""How long a writer waits for another one, in milliseconds."""
+"""How long to wait for a database lock, in milliseconds."""
 SYNCHRONOUS = "FULL"
 """SQLite's ``synchronous`` setting, which makes each commit wait until its data is on disk."""
 

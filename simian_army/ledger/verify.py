@@ -90,6 +90,6 @@ def _check_head(head: Head, last_seq: int, hash_at_head: str) -> list[str]:
 
 
 def _compare_table(name: str, stored: Mapping[FaultKey, object], expected: Mapping[FaultKey, object]) -> list[str]:
-    """Return one line for each row of a derived table that does not match the events."""
+    """Return an error message for each row of a derived table that does not match the ledger's events."""
     wrong = sorted(key for key in {*stored, *expected} if stored.get(key) != expected.get(key))
     return [f"{name}: the row for run {run} on {target} does not match the ledger's events" for run, target in wrong]

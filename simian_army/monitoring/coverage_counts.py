@@ -23,7 +23,7 @@ class CoverageCounts(Value):
 
     @classmethod
     def of(cls, coverage: Coverage) -> CoverageCounts:
-        """Count the rows of a coverage table."""
+        """Count a coverage table's workloads by state, and its weaknesses by namespace."""
         workloads, weaknesses = dict.fromkeys((*STATES, NOT_OPTED_IN), 0), Counter[str]()
         for workload in coverage.workloads:
             workloads[workload.state] += 1

@@ -68,5 +68,8 @@ class NotifyingSpool(Value):
         return self.spool.read()
 
     def drop(self, size: int) -> None:
-        """Delete the events that ``read`` returned, but not any added since. Pass the ``size`` from that call."""
+        """Delete the events that ``read`` returned, keeping any that were added later.
+
+        ``size`` must be the size that ``read`` returned with those events.
+        """
         self.spool.drop(size)

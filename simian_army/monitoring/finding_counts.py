@@ -49,7 +49,7 @@ class FindingCounts(Struct):
                 self._found[event.entry][event.target, labels.rule] = labels
 
     def by_labels(self) -> Counter[FindingLabels]:
-        """Return the number of problems for each set of labels."""
+        """Return the number of problems (findings in state ``fix``) for each combination of Prometheus labels."""
         with self._lock:
             problems = {problem: labels for found in self._found.values() for problem, labels in found.items()}
         return Counter(problems.values())

@@ -114,7 +114,7 @@ class HeartbeatFile(Value):
             logging.getLogger(__name__).warning("cannot write the heartbeat file %s: %s", self.file, error)
 
     def trouble(self) -> str:
-        """Return why the heartbeat is missing or stale; empty if it is recent."""
+        """Return an error message if the heartbeat is missing, invalid or stale, or an empty string otherwise."""
         try:
             age = self.clock.monotonic() - float(self.file.read_text())
         except OSError as error:

@@ -54,7 +54,7 @@ These types need only one counter per monkey. The other types also need a counte
 
 SHORT_STEPS = (0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 LONG_STEPS = (1, 5, 15, 30, 60, 120, 300, 600, 1800, 3600, 14400, 43200)
-"""Buckets of the histograms, in seconds."""
+"""The histogram buckets for fault durations and recovery times, in seconds."""
 
 
 @dataclass(slots=True)

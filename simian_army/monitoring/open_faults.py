@@ -142,8 +142,8 @@ class OpenFaultCounts(Struct):
     def _end(self, faults: Iterable[OpenFault]) -> None:
         """Record that these faults have ended. The caller must hold the lock.
 
-        Their workloads are still reported as affected for ``SHOWN_AFTER`` seconds. Workloads for which that time has
-        passed are forgotten.
+        Their workloads are still reported as affected for ``SHOWN_AFTER`` seconds. This method also removes expired
+        entries from earlier faults.
         """
         now = self.clock.monotonic()
         recent = {labels: until for labels, until in self._affected_until.items() if until > now}

@@ -41,7 +41,7 @@ Sign = Callable[[str, str, bytes, Mapping[str, str]], Mapping[str, str]]
 
 
 class Credentials(Value):
-    """Credentials for a request: a user and password or a ``bearer`` token, plus extra ``headers``."""
+    """Credentials for a request: either HTTP basic auth or a ``bearer`` token, plus any extra ``headers``."""
 
     user: str = ""
     password: str = ""
@@ -114,7 +114,7 @@ class ProbeServer(Value):
         return self._exchange("GET", self._with_query(path, params), None)
 
     def post(self, path: str, form: Pairs) -> ProbeResponse:
-        """POST a form to ``path`` relative to the URL.
+        """POST form data to ``path``, which is relative to the server's base URL.
 
         Raises:
             PlatformError: the server did not respond, or its response is incomplete.

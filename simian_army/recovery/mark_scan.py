@@ -47,7 +47,7 @@ class ScanStart(Value):
 class MarkScan(Value):
     """Finds leftover faults by the marks (signed records) that they left on their targets.
 
-    A mark is trusted only if its signature matches the configured key, the fleet's name and the marked target.
+    A mark is trusted only if it was signed with the configured key, for this fleet and for the target that carries it.
     """
 
     platforms: Mapping[str, Platform]
@@ -75,7 +75,10 @@ class MarkScan(Value):
         return count
 
     def _marked_targets(self, name: str, scopes: Collection[str]) -> Sequence[MarkedTarget]:
-        """Return a platform's marked targets. If the listing fails, write a warning and return those found so far."""
+        """Return the platform's targets that carry a mark (a fault's signed record, such as an annotation).
+
+        If the listing fails, write a warning and return the targets found so far.
+        """
         marked_targets: list[MarkedTarget] = []
         warnings, subject = self.orphans.warnings, f"the marks on {name}"
         try:

@@ -89,7 +89,8 @@ class Recovery(Struct):
         """Wait briefly for faults that are about to end, so that they do not block the next injection.
 
         The safety guards count a fault as active until the ledger records its end. We wait for two kinds of fault:
-        those whose workload has already recovered, and those being cleaned up after the last scan for abandoned faults.
+        those whose workload has already recovered, and abandoned faults that the last scan found and that are now being
+        cleaned up.
         """
         clock = self.context.clock
         ending = self._ending | {held.key for held in self.fault_holder.open() if self._has_recovered(held)}

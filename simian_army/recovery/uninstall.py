@@ -55,7 +55,7 @@ class Uninstaller(Value):
         Raises:
             UninstallError: a fault is still active, or something could not be read. The fleet stays halted, and its
                 watchdog keeps running. If a target is still marked with a fault that expired long ago, the agent keeps
-                running too: an operator needs its ledger to decide whether to revert that fault.
+                running too: the user needs the agent's ledger to decide whether to revert that fault.
             PlatformError, RecordsError: the cluster cannot be reached.
         """
         names, end = self.names, self.clock.monotonic() + timeout

@@ -234,7 +234,7 @@ def _span(fault: InjectedFault, latest: float = 0.0) -> tuple[float, float, floa
 
 
 def _planned_end(fault: InjectedFault) -> float:
-    """Return the planned end of a fault that ended early or is still active; otherwise its actual end."""
+    """Return the fault's planned end time if it ended early or is still active, otherwise its actual end time."""
     return fault.planned_end.timestamp() if fault.planned_end and fault.is_cut_short else _span(fault)[1]
 
 

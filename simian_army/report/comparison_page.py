@@ -29,7 +29,10 @@ DRAWN = 50
 """The maximum number of metrics to chart. The worst metrics that have data are chosen."""
 
 MOST_POINTS = 100
-"""The maximum number of points in a line. With more samples, each point is the mean of several."""
+"""The maximum number of points per line in a chart.
+
+If there are more samples than this, each point shows the mean of several samples.
+"""
 
 DIGITS = 5
 

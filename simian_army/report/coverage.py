@@ -55,7 +55,7 @@ def rows(coverage: Coverage) -> Iterator[list[str]]:
 
 
 def owners_text(workload: WorkloadCoverage) -> str:
-    """Return the workload's owners, or a dash."""
+    """Return the workload's owners as a comma-separated string, or a dash if it has none."""
     return ", ".join(workload.owners) or NOT_APPLICABLE
 
 

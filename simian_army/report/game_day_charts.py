@@ -42,7 +42,10 @@ def day_axis(report: Report) -> Axis:
 
 
 def step_chart(step: DrawnStep, axis: Axis) -> Element:
-    """Draw a step as a bar that contains its faults, followed by any pause before the next step."""
+    """Draw a step as a timeline bar, with the step's faults overlaid on it.
+
+    Any pause before the next step is drawn as a thinner bar.
+    """
     run, bars = step.run, []
     if run.started is None:
         return drawing("not started")

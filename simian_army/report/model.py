@@ -153,7 +153,10 @@ class MeasuredProbe(Value):
 
     @property
     def status(self) -> Status:
-        """The probe's status in the report. With ``tolerated: true``, a probe that did not pass is ``skipped``."""
+        """The probe's status in the report.
+
+        A probe with ``tolerated: true`` is reported as ``skipped`` unless it passed.
+        """
         status = STATUS_OF_RESULT[self.result]
         return "skipped" if self.is_tolerated and status != "passed" else status
 
@@ -326,8 +329,8 @@ class Workload(Value):
 class Occurrence(Value):
     """One run in which a recurring problem appeared. ``causes`` is empty until a user analyses the run.
 
-    For a recurring cause, ``at`` is when the cause was recorded. For a recurring failure, it is when the workload
-    failed.
+    If the problem is a cause shared by several runs, ``at`` is when that cause was recorded. If the problem is a
+    workload that fails repeatedly, ``at`` is when the workload failed.
     """
 
     run: str

@@ -23,7 +23,7 @@ from simian_army.results.record import ROLLOUT
 DONE = "remedy-done"
 """Identifies the ledger event that marks a remedy as done. Used as the event's ``rule`` and as the prefix of its key.
 
-The event's phase is FOUND rather than ANALYSED, which would also unblock the workloads that failed in the run.
+The event's phase is FOUND, because an ANALYSED event would also unblock the workloads that failed in the run.
 """
 
 CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]
@@ -41,7 +41,10 @@ def done_event(event_factory: EventFactory, run: Run, cause: Cause, reason: str)
 
 
 def is_follow_up(event: AuditEvent) -> bool:
-    """Return True if the event records an analysis or a completed remedy. Users add these after a run has ended."""
+    """Return True if the event records a failure analysis or a completed remedy (planned fix).
+
+    Users add these events after a run has ended.
+    """
     return event.phase is Phase.ANALYSED or FindingData.of(event).rule == DONE
 
 
@@ -123,7 +126,7 @@ def same_failures(
 def _comparable(text: str) -> str:
     """Normalize text so that comparisons ignore case, spacing and punctuation.
 
-    Symbols such as ``<`` and ``>`` remain.
+    Symbols such as ``<`` and ``>`` are preserved.
     """
     letters = unicodedata.normalize("NFKC", text).casefold()
     return "".join(letter for letter in letters if unicodedata.category(letter)[0] not in "PZC" and letter != "`")

@@ -78,7 +78,7 @@ def _location_text(location: Location) -> str:
 
 
 def images_text(tested: Subject) -> str:
-    """Return the images of a workload, with the names of the containers if there are several."""
+    """Format a workload's images as text, including container names if it has more than one container."""
     if tested.images is None:
         return "unknown"
     if len(tested.images) == 1:
@@ -189,7 +189,7 @@ def remedies(failure: Problem | Occurrence) -> str:
 
 
 def remedy_state(cause: Cause) -> str:
-    """Return ``done`` with the date if the cause's remedy is complete, or else ``open``."""
+    """Return the status of the planned fix for a failure's cause: ``done YYYY-MM-DD`` or ``open``."""
     return f"done {cause.done:%Y-%m-%d}" if cause.done else "open"
 
 

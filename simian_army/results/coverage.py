@@ -215,7 +215,10 @@ def _cell_of_test(past: PastTest, workload: Target, now: datetime) -> Cell:
 
 
 def _latest_conclusive(results: Sequence[PastResult]) -> PastResult | None:
-    """Return the latest passed or failed result. If that run had both, on different pods, return the failed one."""
+    """Return the latest conclusive (passed or failed) result.
+
+    If the same run passed on some pods and failed on others, return the failure.
+    """
     conclusive = [result for result in results if result.word in TESTED]
     same_run = [result for result in conclusive if result.run == conclusive[-1].run]
     return min(same_run, key=lambda result: result.word != "failed", default=None)

@@ -53,7 +53,7 @@ def refusals(summary: SummaryData) -> Sequence[Refusal]:
 
 
 def denials(run: RunRecord) -> Mapping[str, str]:
-    """Map the name of each target whose fault was denied to the reasons that the safety guards gave."""
+    """Return the safety guards' reasons for denying faults in this run, keyed by target name."""
     reasons: dict[str, list[str]] = {}
     for name, guard, reason, _ in refusals(run.summary):
         reasons.setdefault(name, []).append(f"{guard}: {reason}")

@@ -33,7 +33,7 @@ PARTLY_DONE, ONLY_DRY, UNANSWERED, CUT_SHORT = "partly done", "dry run", "unansw
 
 - ``PARTLY_DONE``: some steps tested nothing, and the others went as expected.
 - ``ONLY_DRY``: every step that ran to completion was a dry run.
-- ``UNANSWERED``: it timed out while waiting for a user to respond.
+- ``UNANSWERED``: the game day timed out while waiting for a user to respond.
 - ``CUT_SHORT``: the game day or one of its faults was ended early.
 """
 

@@ -84,8 +84,8 @@ def read_denials(
 ) -> Mapping[tuple[str, str], Denial]:
     """Return the time and reason of the most recent guard denial for each ``(workload, monkey)`` pair.
 
-    If several guards denied the same fault, only one reason is returned. We prefer a lasting reason to one that will go
-    away, so the guards listed in ``temporary`` are chosen last.
+    If several guards denied the same fault, only one reason is returned. Persistent reasons take precedence over
+    transient ones, so the guards listed in ``temporary`` have the lowest priority.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -125,8 +125,8 @@ class SteadyStateRecord(Struct):
     - ``measure``: the function that runs the probes.
     - ``about``: extra data to include in each ledger event.
     - ``comparison``: compares the metrics of affected and unaffected pods or instances.
-    - ``streams``: the objects that send each HTTP probe's requests, by probe name. They start with the baseline
-      measurement before the first fault. A run that only monitors a rollout has no streams.
+    - ``streams``: the objects that send each HTTP probe's requests, by probe name. They start sending when the baseline
+      is measured, before the first fault. A run that only monitors a rollout has no streams.
     - ``causes``: for each probe of a Service, the faults that could make it fail, identified by target id. If the probe
       fails, only those faults are reverted and marked as failed.
     """
@@ -215,7 +215,10 @@ class SteadyStateRecord(Struct):
         return {name: record for name, record in list(self.probes.items()) if is_relevant(self.causes.get(name))}
 
     def speed_up(self) -> None:
-        """Switch all HTTP probes to their high request rate, for use after an injection or revert. Does not block."""
+        """Temporarily raise the request rate of all HTTP probes, without blocking.
+
+        Call this after injecting or reverting a fault.
+        """
         for stream in list(self.streams.values()):
             stream.speed_up(AFTER)
 

@@ -27,8 +27,8 @@ EXIT_CODES: Mapping[Answer, int] = {"ready": 0, "not ready": 3, "unknown": 4}
 SEARCHED = 100_000
 """How many recent ledger events to search for a workload name before reporting the name as unknown.
 
-The search is needed only for workloads that have not opted in. Their names are recognised if one of these events shows
-that a fault affected them.
+The search is needed only for workloads that have not opted in. Such a workload is recognised if a recent event shows
+that it was affected by a fault.
 """
 
 NOT_CHECKED = ("whether the workload is healthy now", "faults that start after this check")
@@ -77,7 +77,7 @@ class Readiness(Value):
         return EXIT_CODES[self.result]
 
     def as_json(self) -> dict[str, Any]:
-        """Return the decision for JSON output."""
+        """Return the result of the readiness check as a dictionary for JSON output."""
         return {
             "name": self.name,
             "result": self.result,

@@ -33,7 +33,7 @@ from simian_army.results.measurements import WORST, Conclusion, conclusion_of
 from simian_army.results.requests import RequestTotals
 
 ROLLOUT = "rollout"
-"""The ``rule`` value of the ledger event that is written when a run starts to monitor a workload after a rollout.
+"""The ``rule`` name of the ledger event that marks the start of a workload's post-rollout monitoring.
 
 The event is stored as a finding, under the key ``rollout/<run id>``.
 """
@@ -189,7 +189,8 @@ class RunRecord(Struct):
     - ``late_verdicts``: the guards' verdicts on those faults.
     - ``measured``: the raw data of the steady-state measurements. Parse it with ``measurements_in``.
     - ``unmeasured``: why no test requests were sent to some workloads, even though the ``traffic`` setting is on.
-    - ``is_part``: true if the run belongs to a game day whose own steady-state check covers the run's test requests.
+    - ``is_part``: true if the run is part of a game day, and the game day's steady-state check counts the test
+      requests.
     - ``reports``: true if the monkey is read-only. ``findings``: the findings reported by the monkey or by rollout
       monitoring.
     """

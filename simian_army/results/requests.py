@@ -13,7 +13,10 @@ Unit: TypeAlias = Literal["requests", "connections"]
 
 
 class RequestSecond(Value, array_like=True):
-    """A summary of the requests sent in the second that starts at the Unix time ``at``. Response times are in ms."""
+    """A summary of the requests sent during a one-second interval.
+
+    ``at`` is the start of the interval, as a Unix timestamp. Response times are in milliseconds.
+    """
 
     at: int
     sent: int
@@ -99,7 +102,8 @@ def requests_to(group: str, totals: Iterable[RequestTotals], *, is_alone: bool) 
     Normally, only requests to the workload's own Service count, and ``probe names`` is empty.
 
     If no requests were sent to that Service, fall back to the probes with a user-configured URL, and return their
-    names. Such a URL could belong to any workload, so do this only if the run affected just this one (``is_alone``).
+    names. Such a URL could belong to any workload, so the fallback applies only if the run affected no other workload
+    (``is_alone``).
     """
     deciding = [each for each in totals if each.unit == "requests" and each.sent and not each.tolerated]
     if own := sum(each.sent for each in deciding if each.group == group):

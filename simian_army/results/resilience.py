@@ -20,7 +20,10 @@ from simian_army.results.model import Result, result
 
 
 def report_result(report: ResilienceReport) -> Result:
-    """Return the result of one workload's tests. Tests that could not run do not change the result of the others."""
+    """Return the overall result of one workload's tests.
+
+    Tests that could not run count as neither passed nor failed.
+    """
     found = [weakness.id for test in report.tests for weakness in test.weaknesses if not weakness.exempt]
     passed = [test.title for test in report.tests if test.result == "passed"]
     untested = [test.title for test in report.tests if test.result == "not tested"]

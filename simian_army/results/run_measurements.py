@@ -219,7 +219,7 @@ class RunMeasurements(Struct):
         self.speed_up(run_id)
 
     def take_over(self, run: Run, target: Target, ended: float) -> None:
-        """Register a fault that had already ended when this process took over its run.
+        """Register a fault that ended before this process took over the run.
 
         ``ended`` is when the fault ended, in monotonic seconds. The post-fault measurement is timed from then.
         """
@@ -369,8 +369,9 @@ def _with_conclusion(event: AuditEvent, conclusion: Conclusion) -> AuditEvent:
 def _with_outcomes(conclusion: Conclusion, outcomes: Sequence[AuditEvent]) -> Conclusion:
     """Combine the steady-state conclusion with the outcomes of the run's faults.
 
-    Even if the steady state held, the result is ``broken`` if any fault did harm (for example, a workload did not
-    recover), or else ``inconclusive`` if any fault was inconclusive. All other conclusions are returned unchanged.
+    A conclusion of ``held`` becomes ``broken`` if any fault caused harm (for example, a workload did not recover).
+    If none did, ``held`` becomes ``inconclusive`` if any fault was inconclusive. In all other cases, the conclusion is
+    returned unchanged.
     """
     results: Sequence[tuple[str, SteadyStateResult]] = ((BAD, "broken"), (INCONCLUSIVE, "inconclusive"))
     for outcome, result in results:

@@ -19,7 +19,10 @@ HELD = "held"
 """The label shown while a run waits for an active fault to reach its deadline."""
 
 TESTING = "running resilience tests"
-"""The label shown while resilience tests run. They usually finish well before their deadline."""
+"""The status text shown while resilience tests run.
+
+The end time shown with this text is an upper bound, because the tests usually finish much earlier.
+"""
 
 
 class Wait(Value):

@@ -3,8 +3,8 @@
 A monkey moves up one stage after enough consecutive passing runs, and down one stage after a failure.
 
 The current stage is computed from past runs in the ledger, but only a few of them are needed. A long enough streak of
-passes always takes a monkey to the last stage, whatever came before. So we read only the runs around the latest
-failure. After that, we read each new run as it finishes.
+passes always takes a monkey to the last stage, whatever came before. The initial load therefore reads only the runs
+around the latest failure, and new runs are then read incrementally.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ class Exposure(Value):
     why: str = ""
 
     def cap(self, want: int) -> int:
-        """Return ``want``, capped at the limit."""
+        """Return the requested number of targets (``want``), capped at ``limit`` if one is set."""
         return want if self.limit is None else min(want, self.limit)
 
     def as_json(self) -> dict[str, object] | None:

@@ -1,4 +1,4 @@
-"""Query the ledger for conditions that block releases: unfinished faults, and failed runs without an analysis."""
+"""Query the ledger for release blockers: unfinished faults, and failed runs that have not been analysed."""
 
 from __future__ import annotations
 
@@ -140,7 +140,7 @@ def _recovering(
 ) -> Iterator[ReleaseWait]:
     """Yield a release blocker for each fault whose outcome is not known yet.
 
-    ``faults`` holds the events that started and ended each fault.
+    ``faults`` holds a ``(start event, end event)`` pair for each fault.
 
     Some faults never get an outcome, for example if a pod never comes back or no agent is running. Such a fault would
     block releases forever, including the one that fixes the problem. A user can therefore lift the block with

@@ -18,8 +18,8 @@ class Progress(Value):
 
     - ``began``: when the sidecar first started, in seconds since the node booted.
     - ``accepted``: how many connections the pod had accepted by then.
-    - ``tested``: true once the startup checks have passed, so that the pod may receive traffic. The upstreams must be
-      reachable, and if a Service is being measured, it must respond.
+    - ``tested``: true once the startup checks have passed, so that the pod may receive traffic. These checks verify
+      that the upstreams are reachable and that the Service being measured, if any, responds.
     - ``before``: the response time of the Service or host before the fault; None if it was not measured.
     - ``over``: why the fault is over; empty if it is not.
     """
@@ -52,7 +52,7 @@ def write_progress(file: Path, progress: Progress) -> None:
 
 
 class Ending:
-    """Decides when the fault is over, from the pod's annotations and the clock.
+    """Decides when to end the fault, based on the pod's annotations and the current time.
 
     ``by_agent`` is true if the agent ended the fault.
     """

@@ -149,8 +149,8 @@ class _Side(asyncio.BufferedProtocol):
 class _Client(_Side):
     """The client's side of a relayed connection.
 
-    A sidecar's test request gets the interim response ``100 Proxied`` ahead of the real one. This lets the sidecar
-    verify that the request went through a proxy pod.
+    When a sidecar sends a test request, the proxy replies with an interim ``100 Proxied`` before it relays the final
+    response. This lets the sidecar verify that the request went through a proxy pod.
     """
 
     is_new = True

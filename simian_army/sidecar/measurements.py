@@ -11,7 +11,7 @@ from simian_army.sidecar.messages import Measurement, ProxiedPort, SidecarSpec
 from simian_army.sidecar.request_timer import RequestTimer
 
 SETTLE = 1.0
-"""Seconds for kube-proxy to pick up a change to the Service."""
+"""Seconds to wait for kube-proxy to pick up a change to the Service."""
 
 _TIMEOUT = 5.0  # seconds to wait for a response, on top of the injected latency
 _ROUND_TRIPS = 4  # in a request over TLS; each one is delayed

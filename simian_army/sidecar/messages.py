@@ -117,7 +117,8 @@ class SidecarSpec(Value):
       period is longer.
     - ``linger``: the minimum time in seconds for which a deleted pod keeps running, since it may still receive new
       connections.
-    - ``request``, ``greeting``: how to measure a Service or an external host. If both are None, nothing is measured.
+    - ``request``, ``greeting``: how to measure the response time of a Service or an external host, respectively. If
+      both are None, nothing is measured.
     - ``outside``: the external host that all ports forward to instead of their upstreams; None for a Service.
     """
 

@@ -35,7 +35,7 @@ ALWAYS_BLOCKED = (
     "168.63.129.16/32",
     "100.100.100.200/32",
 )
-"""Networks that never count as external. Connections to them are always blocked."""
+"""Networks that are always blocked when the sidecar connects to an external host."""
 
 SERVICE_SECONDS = 1.0  # per attempt to reach a pod; Linux retransmits a lost packet after one second
 SERVICE_ATTEMPTS = 10
@@ -49,7 +49,7 @@ _NAT64 = IPv6Network("64:ff9b::/96")  # RFC 6052: the last 32 bits are an IPv4 a
 
 
 def resolve_host(name: str) -> list[str]:
-    """Return the addresses of a host, in the order of the system's preference."""
+    """Return a host's IP addresses, in the order that ``getaddrinfo`` returns them."""
     # the trailing dot disables search domains
     found = socket.getaddrinfo(f"{name.rstrip('.')}.", None, type=socket.SOCK_STREAM)
     return list(dict.fromkeys(str(entry[4][0]) for entry in found))

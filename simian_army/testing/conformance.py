@@ -32,7 +32,10 @@ class ConformanceCheck:
     isolated: bool = False
 
     def fits(self, make: Any) -> bool:
-        """Return whether the check applies to the fault kind class ``make``."""
+        """Return whether this check applies to a fault kind.
+
+        ``make`` is the fault kind's class.
+        """
         if self.many and not hasattr(make, "revert_all"):
             return False
         return not self.held or bool(make.reversible)

@@ -41,7 +41,7 @@ def revert_errors(before: Json, injected: Json, changed: Json, after: Json) -> l
 
 
 def path_text(path: Path) -> str:
-    """Format a path, for example ``node n1: spec.unschedulable``."""
+    """Format the path to an object's field, for example ``node n1: spec.unschedulable``."""
     return f"{path[0]}: {'.'.join(path[1:]) or 'the whole object'}" if path else "everything"
 
 

@@ -118,7 +118,7 @@ class KubernetesWorld:
         return _GRANTED_TO_EVERY_FLEET
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
-        """Return ``(target, mark)`` for each object that is marked as having a fault, like ``Platform.marked``."""
+        """Return ``(target, mark)`` for each object that has a fault's mark, as ``Platform.marked`` does."""
         return list(self._connect(tuple(sorted({*kinds} - {"node", "pod"}))).marked())
 
     def change(self, target: Target, before: Json) -> None:

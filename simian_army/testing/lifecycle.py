@@ -155,7 +155,7 @@ class FaultHarness(RenamedValue):
         return self.settled(try_once)
 
     def settled(self, ask: Callable[[], Evidence]) -> Evidence:
-        """Poll ``ask`` until its operation has finished or ``TIME_LIMIT`` expires, and return the last result."""
+        """Poll ``ask`` until it reports success or failure, or ``TIME_LIMIT`` expires, and return the last result."""
         deadline = self.clock.monotonic() + TIME_LIMIT
         while (result := require_evidence(ask())).under_way and not result.holds and self.clock.monotonic() < deadline:
             self.clock.wait(threading.Event(), _POLL_INTERVAL)

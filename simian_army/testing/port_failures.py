@@ -116,7 +116,10 @@ class _WatchedPort:
 
 
 def _fail(name: str, args: tuple[Any, ...], error: SimianError) -> Any:
-    """Raise the error or, for a batch call, return it once per item."""
+    """Simulate a failed call by raising ``error``.
+
+    For a batch call, return a list with one failure per item instead.
+    """
     if name in _BATCH_CALLS:
         return [error for _ in args[0]]
     if name == "remove_all":

@@ -46,7 +46,7 @@ class LinkWorld:
         return self._ports[-1]
 
     def target(self, kind: str) -> Target:
-        """Create a new proxy with one third-party toxic, and return it as a target."""
+        """Create a proxy with one toxic that Simian Army does not own, and return the proxy as a target."""
         self._target_count += 1
         name = f"{kind}-{self._target_count}"
         self.add_proxy(name)

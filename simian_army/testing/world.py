@@ -35,7 +35,7 @@ class World(Protocol):
     def look(self) -> Json:
         """Return a snapshot of every object that a fault or another writer could change.
 
-        The key is ``str(target)`` for a target, and the name for any other object. The snapshot omits marks (records of
+        Targets are keyed by ``str(target)``, and other objects by name. The snapshot omits marks (records of
         active faults) and anything that the platform changes on its own: versions, timestamps, status and
         controller-created objects.
         """
@@ -46,7 +46,10 @@ class World(Protocol):
         ...
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
-        """Find the targets of these kinds that are marked as having a fault, as ``Platform.marked`` does for agents."""
+        """Return the targets of the given kinds that are marked as having a fault.
+
+        This is the test equivalent of ``Platform.marked``.
+        """
         ...
 
     def writes(self) -> int:
@@ -81,7 +84,7 @@ class World(Protocol):
         ...
 
     def strip(self, target: Target) -> None:
-        """Remove every fault mark from the target, but leave the fault's other changes in place."""
+        """Remove all marks (such as annotations or tags) from the target, leaving the fault's other changes."""
         ...
 
     def clear(self, target: Target) -> None:

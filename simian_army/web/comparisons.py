@@ -39,7 +39,7 @@ AT_ONCE = 4
 """The maximum number of concurrent requests per comparison. Identical requests share one result."""
 
 LISTED = 20
-"""The maximum number of metrics in a response, worst first."""
+"""The maximum number of metrics in a response. The metrics with the worst results are listed first."""
 
 HOOKS: Mapping[str, Verdict] = {"confirm-traffic-increase": "pass", "confirm-promotion": "pass", "rollback": "fail"}
 """Maps each Flagger webhook type to the verdict that makes our endpoint respond with HTTP 200."""

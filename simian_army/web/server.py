@@ -214,7 +214,10 @@ class _Connection(H11Protocol):
             self.reject(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, f"the headers exceed {MAX_REQUEST} bytes")
 
     def evict(self) -> None:
-        """Close the connection to make room for another. If a request is waiting, respond to it first."""
+        """Close the connection to make room for another.
+
+        A pending request gets a 429 response first.
+        """
         if self.cycle and not self.cycle.response_started:
             self.cycle.disconnected = True
             self.reject(

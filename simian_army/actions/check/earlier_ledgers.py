@@ -128,7 +128,7 @@ def _is_of_another_fleet(loaded: LoadedConfig, ledger: Path, config: Path) -> bo
 
 
 def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
-    """Describe what is still in effect in an earlier ledger: a running agent, active faults, blocked groups, a halt.
+    """Describe any running agent, active faults, blocked groups or halt in a previously used ledger.
 
     ``file`` is the ledger's path, which is used to find its lock file.
     """
@@ -147,8 +147,8 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 def _is_held(context: Context, intent: AuditEvent) -> bool:
     """Return whether a fault from an earlier ledger may still be active.
 
-    That ledger has no record of a revert, but the current one might: an agent can also find and revert the fault using
-    a watchdog record, or an annotation or tag on the target.
+    The revert may be recorded in the current ledger instead of the earlier one. Even without the earlier ledger, an
+    agent can find the fault from a watchdog record, or from an annotation or tag on the target, and revert it.
     """
     if not IntentData.of(intent).is_held or intent.embedded != context.loaded.settings.platforms.embedded:
         return False

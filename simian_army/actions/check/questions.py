@@ -105,9 +105,10 @@ def target_questions(
 def _about_limits(
     loaded: LoadedConfig, number: int, entry: ConfiguredMonkey, found: Sequence[Target], context: EngineContext
 ) -> Iterator[OddSetting]:
-    """Yield warnings about settings that hold a monkey back, such as a `mode` that selects no targets.
+    """Yield warnings about settings that limit a monkey's faults, such as a `mode` that selects no targets.
 
-    ``number`` is the monkey's index in the configuration, and ``found`` holds the targets that it selects.
+    ``number`` is the monkey's index in the configuration, and ``found`` holds the targets that match the monkey's
+    selector.
     """
     max_percent = loaded.settings.safety.budget.max_percent
     largest = _largest_group(found)
@@ -154,7 +155,7 @@ def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target
 
 
 def _about_owners(loaded: LoadedConfig, found: Sequence[Target]) -> Iterator[OddSetting]:
-    """Yield a warning if a notifier in ``notices`` filters on an owner that none of the ``found`` targets has."""
+    """Yield a warning if an owner filter in ``notices`` matches none of the ``found`` targets."""
     owners = {owner for target in found for owner in owners_of(target)}
     for number, section in enumerate(loaded.settings.notices):
         for pattern in section.owners:

@@ -61,8 +61,8 @@ def _other_writers(
 ) -> Iterator[Evidence]:
     """Report any other fleet or cluster that wrote some of these ledger events.
 
-    Sharing a ledger is normally an error. It is only a warning if the other writer's events all predate our own,
-    because this fleet or cluster may have replaced that one.
+    Sharing a ledger is normally an error. The error is downgraded to a warning if all of the other writer's events
+    predate ours, because this fleet or cluster may be its replacement.
     """
     latest: dict[str, AuditEvent] = {}
     own_first = 0

@@ -49,7 +49,10 @@ class RollbackPlan(Value):
 
 
 class Response(Value):
-    """The outcome of handling a failed rollout. ``has_restored`` is True if the old pods are being brought back."""
+    """The outcome of handling a failed rollout.
+
+    ``has_restored`` is True if the previous release's pods are being restored.
+    """
 
     case: CaseRow
     text: str
@@ -153,8 +156,8 @@ class Responder(Value):
         """Read the workload and return the rollback plan, without changing anything.
 
         Raises:
-            SimianError: no action is allowed, or the workload cannot be read. The message gives the reason and the next
-                step.
+            SimianError: the rollback is not allowed, or the workload cannot be read. The message gives the reason and
+                the next step.
         """
         cluster, is_argo = self.cluster, rollout.workload.kind == ARGO
         found = cluster.get(rollout.workload)

@@ -143,9 +143,9 @@ def template_of(revision: Json, hash_label: str) -> dict[str, Any]:
 def set_template(
     cluster: Kubernetes, workload: Target, found: Json, template: Json, annotations: Mapping[str, str | None]
 ) -> None:
-    """Patch the workload's pod template and annotations, provided that its template is still the one in ``found``.
+    """Patch the workload's pod template and annotations, unless the template has changed since it was read.
 
-    An annotation whose value is None is removed.
+    ``found`` is the workload's Kubernetes object as it was read. An annotation whose value is None is removed.
 
     Raises:
         PlatformError, Refused: the patch failed, or its result is unknown.

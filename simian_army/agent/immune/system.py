@@ -70,8 +70,9 @@ class ImmuneSystem(Struct):
     - ``after_fault``: how many seconds to keep checking the steady state after a fault; 0 disables this.
     - ``rollouts``: the settings for monitoring rollouts; None disables this.
 
-    A new leader finds recent faults in the ledger and resumes their checks. It cannot do that for rollouts, which it
-    detects by seeing a revision change. A rollout that happens while there is no leader is therefore missed.
+    A new leader finds recent faults in the ledger and resumes their checks. Rollout monitoring cannot be resumed,
+    because the leader detects rollouts only by watching for revision changes. A rollout that happens while there is no
+    leader is therefore missed.
     """
 
     engine: Engine
@@ -209,7 +210,10 @@ class ImmuneSystem(Struct):
     # Measuring and responding
 
     def _measure(self, watch: Watch) -> bool:
-        """Run the probes once, and react if the steady state was violated. Return whether the watch is over."""
+        """Run the probes once, and limit the damage if the steady state was violated.
+
+        Return True if ``watch`` has finished and needs no further measurements.
+        """
         now = self._context.clock.monotonic()
         if any(held.run.entry == watch.record.run.entry for held in self.engine.fault_holder.open()):
             return watch.rollout is None  # the monkey's active run measures this steady state itself

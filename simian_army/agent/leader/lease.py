@@ -188,7 +188,7 @@ class RenewedLease(Struct):
             pass
 
     def _renew(self, term: Term) -> bool:
-        """Renew the lease once. Return False if the term has ended."""
+        """Try once to renew the lease, and return False if leadership has been lost or released."""
         with self._lock:
             if term.over.is_set():
                 return False

@@ -38,8 +38,8 @@ class Countdown(Struct):
     def show_run(self, run: RunRecord, then: str, short_then: str = "") -> None:
         """Show a countdown to whatever the run is waiting for, such as the end of a fault.
 
-        ``then`` describes what happens when an active fault ends. For example, "reverted" is shown as ", then
-        reverted".
+        ``then`` describes what happens when an active fault ends. For example, passing "reverted" appends ", then
+        reverted" to the countdown.
         """
         wait = current_wait(run, self.clock.now())
         self.show(wait, *((then, short_then) if wait and wait.what == HELD else ()))

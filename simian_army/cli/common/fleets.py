@@ -39,7 +39,10 @@ class FleetResult(Value):
 
 
 class _Failure(FleetResult):
-    """An error that ended the command for one fleet. The summary may have several lines."""
+    """The result for a fleet on which the command failed.
+
+    Its ``summary`` may span several lines.
+    """
 
 
 def is_several(paths: Sequence[Path]) -> bool:

@@ -1,4 +1,7 @@
-"""Show a game day's progress as the ledger records it, so that every terminal shows the same output."""
+"""Display a game day's progress.
+
+Progress is read from the ledger, so every terminal shows the same output.
+"""
 
 from __future__ import annotations
 

@@ -266,7 +266,7 @@ def table(heads: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
 
 
 def grid(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> None:
-    """Print short cells in columns, with one line per row even on a narrow terminal, as kubectl does."""
+    """Print a table of short values without wrapping its rows, even on a narrow terminal, as kubectl does."""
     lines = [heads, *([cell.translate(CONTROL_CHARACTERS) for cell in row] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     first, *rest = (GAP.join(map(str.ljust, cells, widths)).rstrip() for cells in lines)
@@ -331,7 +331,10 @@ def near(moment: datetime, now: datetime, zone: Any) -> str:
 
 
 def with_distance(moment: datetime, now: datetime, zone: Any) -> str:
-    """Format a time like `near`, followed by the time relative to now: ``14:00:00 CET (in 5 min)``."""
+    """Format a time in both absolute and relative form, such as ``14:00:00 CET (in 5 min)``.
+
+    The date is included unless it is today.
+    """
     distance = abs(moment - now)
     if distance > timedelta(hours=1):
         distance -= distance % timedelta(minutes=1)

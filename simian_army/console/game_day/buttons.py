@@ -101,7 +101,7 @@ class Starter(Struct):
         return str(thread.exception() or "") if thread and thread.done() else ""
 
     def stop_all(self) -> None:
-        """Stop the game days as Ctrl-C does, and wait until their faults are reverted."""
+        """Stop all game days started from this console, as Ctrl-C would, and wait for their faults to be reverted."""
         with self._lock:
             stops = dict(self._stops)
         for stop in stops.values():
@@ -136,7 +136,7 @@ def order(visit: Visit) -> Answer:
     """Send a command, such as pause or stop, to a running game day by writing the command to the ledger.
 
     Raises:
-        SimianError: nothing was recorded.
+        SimianError: the command was rejected or could not be recorded.
     """
     context, name = visit.context, visit.values.get("order", "")
     if name not in ORDERS:

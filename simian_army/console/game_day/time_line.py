@@ -31,7 +31,7 @@ STEP, PLANNED, PAUSE, WAITED, OPEN_END = "step", "planned", "pause", "waited", "
 """
 
 OPEN_END_SHARE = 0.12
-"""How wide to draw a wait that has no known end, as a fraction of the game day's known duration."""
+"""The width of an open-ended wait on the timeline, as a fraction of the game day's known duration."""
 
 TICKS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200)
 """The possible intervals between axis ticks, in seconds."""
@@ -52,7 +52,11 @@ class Stretch(Value):
 
 
 class Tick(Value):
-    """An axis tick, ``percent`` from the left edge. Minor ticks are hidden on narrow screens."""
+    """A tick mark on the time axis.
+
+    ``percent`` is its distance from the left edge, as a percentage of the axis width. Minor ticks are hidden on narrow
+    screens.
+    """
 
     percent: float
     label: str

@@ -36,9 +36,9 @@ RECENT_DAYS = 8
 
 
 class ListedDay(Value):
-    """A game day in the list of recent ones.
+    """An entry in the list of recent game days.
 
-    ``is_led`` indicates whether the process that leads the game day is alive. It is None if that is unknown.
+    ``is_led`` indicates whether the process running the game day is still alive. It is None if that is unknown.
     """
 
     day: GameDayProgress

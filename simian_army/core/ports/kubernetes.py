@@ -81,7 +81,9 @@ class KubernetesBatchPort(KubernetesPort, Protocol):
     def patch_all(
         self, wishes: Sequence[tuple[Target, Sequence[Json]]]
     ) -> Sequence[dict[str, Any] | SimianError | None]:
-        """Patch several objects in parallel. ``wishes`` are pairs of a target and its operations.
+        """Patch several objects in parallel.
+
+        ``wishes`` is a sequence of ``(target, JSON Patch operations)`` pairs.
 
         For each target, return the changed object, the error that ``patch`` would raise, or None if the request was not
         sent because the earlier requests had already taken 10 s.
@@ -133,14 +135,14 @@ class KubernetesEvictPort(KubernetesBatchPort, Protocol):
     def evict_all(self, pods: Sequence[Target], grace: int | None, ends: datetime) -> Sequence[SimianError | None]:
         """Evict several pods in parallel. For each pod, return None on success, or the error that ``evict`` raises.
 
-        Sending stops as soon as ``ends`` has passed, the batch has taken too long, the agent is about to lose its
-        lease, or a halt or blackout begins. The remaining pods get a ``Refused`` error.
+        No more eviction requests are sent once the deadline ``ends`` has passed, the batch has taken too long, the
+        agent is about to lose its lease, or a halt or blackout begins. The remaining pods get a ``Refused`` error.
         """
         ...
 
 
 class KubernetesCreatePort(KubernetesNearPort, Protocol):
-    """A Kubernetes port that can also create objects."""
+    """A Kubernetes client interface that extends ``KubernetesNearPort`` with methods for creating objects."""
 
     def create(self, kind: str, obj: Json) -> dict[str, Any]:
         """Create an object in the namespace given in its metadata, and return it.
@@ -151,7 +153,7 @@ class KubernetesCreatePort(KubernetesNearPort, Protocol):
         ...
 
     def try_create(self, kind: str, obj: Json) -> None:
-        """Check with a server-side dry run that this object could be created, like ``try_patch``.
+        """Use a server-side dry run, as ``try_patch`` does, to check that this object can be created.
 
         Raises:
             Refused: the object would be rejected, for example by a quota or policy.
@@ -185,7 +187,7 @@ class ProxyPodSettings(Value):
 
 
 class KubernetesProxyPodPort(KubernetesCreatePort, KubernetesBatchPort, KubernetesServicePort, Protocol):
-    """A Kubernetes port that can also run proxy pods."""
+    """The interface through which a fault accesses Kubernetes, extended with methods for running proxy pods."""
 
     @property
     def clock(self) -> Clock:
@@ -228,7 +230,10 @@ class PodReadPort(Protocol):
         ...
 
     def watch(self, pod: Target, version: str, seconds: int) -> Iterator[dict[str, Any]]:
-        """Yield each state of the pod after this resourceVersion, until the pod is gone or ``seconds`` have passed."""
+        """Watch the pod from resourceVersion ``version``, and yield the Pod object each time it changes.
+
+        The watch ends when the pod no longer exists or ``seconds`` have passed.
+        """
         ...
 
 
@@ -276,7 +281,7 @@ class KubernetesExecPort(KubernetesPort, Protocol):
         """Check that the configuration allows faults to run commands in containers.
 
         Raises:
-            Refused: running commands is not allowed.
+            Refused: command execution is disabled.
         """
         ...
 
@@ -332,7 +337,7 @@ class SecretsPort(Protocol):
         ...
 
     def delete_secret(self, namespace: str, name: str) -> None:
-        """Delete a Secret; do nothing if there is none."""
+        """Delete a Secret if it exists."""
         ...
 
 
@@ -340,7 +345,7 @@ class KubernetesSecretPort(KubernetesPort, Protocol):
     """Extends the ``KubernetesPort`` interface with read and write access to Secrets in any namespace."""
 
     def secrets(self) -> SecretsPort:
-        """Return the port for Secrets."""
+        """Return the interface for reading and writing Secrets."""
         ...
 
 

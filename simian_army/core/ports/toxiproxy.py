@@ -69,7 +69,7 @@ class ToxiproxyPort(Protocol):
         ...
 
     def remove(self, target: Target, mark: Mark) -> bool:
-        """Remove the toxics of the fault with this mark. Return False if there were none."""
+        """Remove the toxics added by the fault that ``mark`` identifies. Return False if there were none."""
         ...
 
     def remove_all(self, toxics: Sequence[tuple[Target, Mark]]) -> Sequence[Removal]:

@@ -50,7 +50,10 @@ class ZonalShifts(Addition):
         return self.shifts[-1]
 
     def start_zonal_shift(self, request: AwsRequest) -> Body:
-        """Start a shift. It ends any practice run or experiment on the resource, and overrides an autoshift."""
+        """Start a manual zonal shift, cancelling any practice run or experiment on the resource.
+
+        An autoshift stays active, but the manual shift takes precedence.
+        """
         arn, zone, comment = (request.params[key] for key in ("resourceIdentifier", "awayFrom", "comment"))
         length = re.fullmatch(r"([1-9][0-9]{0,3})([mh])", request.params["expiresIn"])
         lasts = timedelta(minutes=int(length[1]) * (60 if length[2] == "h" else 1)) if length else None

@@ -89,10 +89,10 @@ def must_be_reached(cluster: Cluster, version: int) -> None:
 
 
 def page(cluster: Cluster, route: Route, query: Query) -> tuple[list[Json], Json]:
-    """Return the objects of one page, and the metadata of the list.
+    """Return one page of objects for a list request, along with the list's metadata.
 
     Raises:
-        ApiError: 400 if the query is invalid; 410 if the version is too old.
+        ApiError: 400 if the query is invalid; 410 if the requested resource version is too old.
     """
     match = selects(route.resource, query.get("labelSelector", ""), query.get("fieldSelector", ""))
     limit = max(number(query, "limit") or 0, 0)
@@ -122,7 +122,7 @@ def listing(cluster: Cluster, route: Route, query: Query, wanted: str) -> Json:
     """Return the response to a list request.
 
     Raises:
-        ApiError: any error that ``page`` raises, or 406 if the format does not apply to lists.
+        ApiError: any error that ``page`` raises, or 406 if the requested format is not valid for a list.
     """
     items, head = page(cluster, route, query)
     return listed(cluster, items, wanted, route.resource, head)

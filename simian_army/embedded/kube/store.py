@@ -17,7 +17,7 @@ Term = tuple[str, ...]
 
 
 class Index:
-    """Finds the keys of objects by owner, label or node. The store keeps it up to date."""
+    """An index of object keys by owner, label and node, maintained by the store."""
 
     def __init__(self) -> None:
         self._keys: dict[Term, dict[Key, None]] = {}

@@ -46,7 +46,7 @@ class ToxicPipe:
         self._dividing = {"bandwidth": self._limit_rate, "slicer": self._slice, "limit_data": self._limit_data}
 
     async def run(self) -> None:
-        """Forward all data, then close the other side."""
+        """Forward data until the stream ends, then close the destination connection."""
         self._task = asyncio.current_task()
         reading = asyncio.create_task(self._read())
         try:

@@ -41,7 +41,7 @@ class FrequencyEstimate(Struct):
     - If the monkey selects one target per group, every group gets an equal share.
     - If the monkey sets a rate for each group, the shares are proportional to those rates.
 
-    A group is left out if no fault is planned for it and at least one was permanently denied by a guard.
+    A group is left out if it has no planned faults and a guard has permanently denied a fault on that group.
     """
 
     temporary: frozenset[str] = frozenset()

@@ -18,7 +18,7 @@ BEGUN = timedelta(seconds=1)
 """The simulated delay between a run's scheduled time and its faults. Real faults also take a moment to start."""
 
 WHOLE = timedelta(minutes=1)
-"""The assumed recovery time of a group."""
+"""How long the forecast assumes that a group, such as a workload, takes to recover from a fault."""
 
 
 class SimulatedFault(Struct):
@@ -136,7 +136,7 @@ class SimulatedLedger(Struct):
     def without_outcome(self) -> Sequence[tuple[AuditEvent, AuditEvent | None]]:
         """Return an ``(INTENDED event, None)`` pair for each fault that has no outcome yet.
 
-        None takes the place of the end event that ``Ledger.without_outcome`` would return.
+        In ``Ledger.without_outcome``, the second item is the event that ended the fault. Here it is always None.
         """
         begun = [_event(fault.attempt, Phase.INTENDED, IntentData()) for fault in self._open]
         return [*((event, None) for event in begun), *self._stuck()]

@@ -42,7 +42,7 @@ class PaceCheck(Value):
         """Check whether the run at ``scene.now`` would select the target's group.
 
         Scheduled runs skip groups at random, so that each group gets faults at its configured average rate. Manual runs
-        do not.
+        never skip a group at random.
         """
         pace = pace_of(self.entry, self.members)
         if not isinstance(pace, Pace):
@@ -109,9 +109,9 @@ class DryRunCheck(Value):
 
 
 def pace_checks(entry: ConfiguredMonkey, run: Run, pacing: Pacing, members: Sequence[Target]) -> Sequence[Guard]:
-    """Return a ``PaceCheck``, which checks whether it is this group's turn for a fault.
+    """Return a guard (``PaceCheck``) that checks whether it is this group's turn for a fault.
 
-    The result is empty if the monkey has no per-group fault frequency.
+    The guard is returned in a tuple, which is empty if the monkey has no per-group fault frequency.
     """
     return () if pace_of(entry, members) is None else (PaceCheck(entry, run, pacing, members),)
 

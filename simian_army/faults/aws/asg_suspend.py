@@ -25,7 +25,7 @@ PROCESSES = (
     "ScheduledActions",
     "Terminate",
 )
-"""The processes of an Auto Scaling group, as AWS names them."""
+"""The names of the AWS Auto Scaling processes that can be suspended."""
 
 
 class AsgSuspend(Value):

@@ -167,7 +167,8 @@ class InstanceStop(Value):
     def revert_all(self, held: Sequence[tuple[Fault, Mark]]) -> list[Evidence]:
         """Revert many faults, reading and starting their instances in batches.
 
-        Marks are still removed one request at a time, because each instance's mark has a different value.
+        Removing the fault tags (marks) still takes one request per instance, because the tag values differ between
+        instances.
         """
         reverts, deadline = [_Revert(fault, mark) for fault, mark in held], self.clock.monotonic() + _MOST_SECONDS
         failure: Evidence | None = None
@@ -243,7 +244,8 @@ class InstanceStop(Value):
     def _step(self, revert: _Revert, obj: Json | None, start: Start) -> Evidence | None:
         """Take the next step of a revert, based on the instance's current state (``obj``).
 
-        Return None if the caller should read the instance and call again. Otherwise, return the attempt's result.
+        Return the result of this revert attempt, or None if the caller should refresh ``obj`` and call this method
+        again.
         """
         if obj is None or _state(obj) in _TERMINATED_STATES:
             self._unschedule(revert)

@@ -119,9 +119,10 @@ class TaskStop(MomentaryFault):
         return task
 
     def _protection(self, fault: Fault, task: Json) -> str:
-        """Return the reason to refuse a task that has, or may have, scale-in protection; empty if it has none.
+        """Check the task's scale-in protection, and return any reason why the task must not be stopped.
 
-        StopTask ignores this protection, so it must be checked here.
+        The result is empty only if ECS confirms that the task is unprotected. StopTask ignores scale-in protection, so
+        it must be checked here.
         """
         try:
             answer = self.port.region(fault.target).read(

@@ -30,7 +30,7 @@ The shell that runs the command may die along with the container, in which case 
 class ContainerKill(MomentaryFault):
     """Send SIGTERM to a container's main process. The kubelet restarts the container.
 
-    - Takes effect when the container restarts, within its grace period plus 15 s (75 s at most).
+    - Takes effect once the container restarts. This must happen within the pod's grace period plus 15 s (75 s at most).
     - A process that ignores SIGTERM is not affected, and SIGKILL does not work from inside a container.
     - Denied unless the container has `/bin/sh`, `restartPolicy: Always` and its own process namespace.
     - Needs `platforms.kubernetes.exec: true`.

@@ -150,7 +150,7 @@ class MemoryHog(HogFault):
 
     @staticmethod
     def warnings(fault: Fault) -> Sequence[str]:
-        """Warn about the effect on other pods on the node."""
+        """Return a warning that pods on the target's node may be evicted."""
         del fault
         return ("pods on the target's node may be evicted if they use more memory than they requested",)
 

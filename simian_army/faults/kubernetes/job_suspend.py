@@ -26,7 +26,7 @@ _FINISHED = frozenset({"Complete", "Failed", "SuccessCriteriaMet", "FailureTarge
 
 
 class JobSuspend(FieldFault):
-    """Suspend a Job: its pods end, and no new ones start.
+    """Suspend a Job: its running pods are terminated, and no new ones are created.
 
     - Takes effect once the Job has no active pod.
     - A resumed Job repeats its unfinished work, and its `activeDeadlineSeconds` timer is reset.

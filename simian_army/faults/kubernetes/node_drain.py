@@ -20,7 +20,7 @@ from simian_army.faults.kubernetes.node_cordon import NodeCordon
 class NodeDrain(NodeCordon):
     """Cordon a node and evict its pods. Their controllers create replacements on other nodes.
 
-    - Takes effect once the first pod is terminating or gone, or if there is no pod to evict.
+    - Takes effect once at least one pod is terminating or gone, or if there are no pods to evict.
     - Each eviction is tried once, so a pod stays if its PodDisruptionBudget allows no disruption at that moment.
     - The drain skips DaemonSet, static, completed and unowned pods; Simian Army's own pods; and pods created or changed
       since the guards ran.

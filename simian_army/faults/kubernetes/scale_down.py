@@ -166,7 +166,7 @@ def _belongs_to_keda(autoscaler: Json) -> bool:
 
 
 def _expect_kept_claims(fault: Fault, workload: Json) -> None:
-    """Refuse a StatefulSet that deletes its pods' volume claims on scale-down, because their data would be lost."""
+    """Refuse to scale down a StatefulSet if that would delete its PVCs and their data."""
     policy = value_at(workload, ("spec", "persistentVolumeClaimRetentionPolicy", "whenScaled"))
     if policy == "Delete" and value_at(workload, ("spec", "volumeClaimTemplates")):
         setting = "spec.persistentVolumeClaimRetentionPolicy.whenScaled is Delete"

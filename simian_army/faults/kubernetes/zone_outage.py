@@ -152,7 +152,7 @@ class ZoneOutage(KubernetesFault):
         return Evidence(holds=True, detail=f"{len(nodes)} nodes: {details}{gone}")
 
     def _nodes_of_zone(self, zone: str) -> Mapping[str, dict[str, Any]]:
-        """Return the nodes of a zone, keyed by UID."""
+        """Return the nodes in a zone, keyed by UID."""
         return self.port.listed("node", f"{ZONE_LABEL}={zone}")
 
     def _expect_small_zone(self, fault: Fault, zone: str, size: int, limit: int) -> None:

@@ -28,7 +28,7 @@ _TOLERANCE = 1e-6  # the server stores a toxicity in 32 bits
 class ProxyLatency(Value):
     """Slow down, throttle or cut the connections through a toxiproxy proxy.
 
-    - Also affects connections that are already open, but not the TCP handshake. The effect applies once in each
+    - Affects both new and existing connections, but not the TCP handshake. The effect applies once in each
       direction that `stream` selects.
     - Reverting a `timeout` closes all connections through the proxy, because their data was lost.
     - `reset` resets new connections. Connections that were already open end normally.

@@ -33,8 +33,8 @@ LIST_EVERY, LIST_AT_LEAST_EVERY = 2.0, 60.0
 IDLE_SHARE = 50
 """Slows down polling for GameDay resources when the API server is slow.
 
-The polling interval is the time it takes to list them, multiplied by this factor. It always stays between
-``LIST_EVERY`` and ``LIST_AT_LEAST_EVERY`` seconds.
+The polling interval is the time it takes to list the resources, multiplied by this factor. The result is clamped to
+between ``LIST_EVERY`` and ``LIST_AT_LEAST_EVERY`` seconds.
 """
 
 ROUND = 0.5
@@ -90,7 +90,10 @@ class Controller(Struct):
     _turn: threading.Lock = field(default_factory=threading.Lock)
 
     def run_once(self) -> None:
-        """Reconcile once: first the running game days, then as many other objects as time allows."""
+        """Run one reconciliation pass.
+
+        Running game days are handled first, followed by as many queued objects as time allows.
+        """
         clock = self.clock
         with self._turn, self._logging_trouble():
             self._follow_days()
@@ -321,7 +324,7 @@ class Controller(Struct):
 
     @contextmanager
     def _logging_trouble(self) -> Iterator[None]:
-        """Log errors instead of raising them; a later round retries."""
+        """Log errors instead of raising them, because the next reconciliation retries the operation."""
         try:
             yield
         except (Conflict, Gone):  # the object was just changed or deleted

@@ -103,7 +103,7 @@ class Days(Struct):
     def start(self, obj: GameDayObject, spec: Spec, due: DueDay, now: float) -> None:
         """Start a game day in the background.
 
-        The start, or the reason it was refused, is recorded in the ledger. ``now`` is a monotonic clock reading.
+        The ledger records either that the game day started or why it was refused. ``now`` is a monotonic clock reading.
         """
         key = key_of(obj, due.occasion)
         plan = GameDayPlan(f"{obj.namespace}/{obj.name}", str(obj), sha256(key.encode()).hexdigest(), spec.steps, key)

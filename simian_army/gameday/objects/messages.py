@@ -1,4 +1,4 @@
-"""Describe a step's result for a GameDay object's status, which the users of its namespace (tenants) can read.
+"""Describe a step's result for a GameDay's status, which is visible to the tenants of its namespace.
 
 The reasons in the ledger are meant for the fleet's operators, and may name people, servers, queries, and workloads in
 other namespaces. Ledger text is therefore reused only if it is known to concern this namespace alone. The report has

@@ -1,4 +1,4 @@
-"""Commands given through an annotation on a GameDay resource, such as ``skip/day-abc.57``.
+"""Game day commands, such as ``skip/day-abc.57``, that are sent by annotating a GameDay resource.
 
 The part after the slash is a token that ties the command to the game day's current state. A command therefore takes
 effect only once, even if the annotation stays in place or a GitOps tool writes it again. Commands never change the

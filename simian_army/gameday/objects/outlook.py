@@ -33,7 +33,8 @@ class Known(Struct):
     """The controller's cached state for one generation of a GameDay resource.
 
     - ``spec``: the parsed spec. ``problem``: the reason that the object is invalid, if any.
-    - ``next_time``: the next scheduled time. ``missed``: the latest scheduled time skipped since the last start.
+    - ``next_time``: the next scheduled time.
+    - ``missed``: the most recent scheduled time that was skipped since the game day last started.
     - ``settled``: the inputs last used to compute the resource's status. If they are unchanged, we skip the
       computation.
     """
@@ -97,7 +98,9 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
 
 
 def _by_itself(spec: Spec, known: Known, past: Status, before: Status, now: datetime) -> tuple[Status, DueDay | None]:
-    """Decide whether a game day should start automatically, on its schedule or because its object was applied.
+    """Decide whether a game day should start automatically.
+
+    A game day starts at its scheduled time or, if it has no schedule, when its GameDay object is applied.
 
     Return the object's new status, and the game day to start or None.
     """

@@ -42,7 +42,7 @@ DELETED, CHANGED, HELD_BACK, TOO_LONG, UNREADABLE, NOT_OURS = (
     "the GameDay object cannot be read",
     "another Simian Army installation is handling the GameDay object",
 )
-"""The reasons for which the agent stops a game day on its own.
+"""The reasons why the agent may stop a game day automatically.
 
 These may appear in the object's status, which tenants can read. A reason that a user typed is never shown there.
 """

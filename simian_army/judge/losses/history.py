@@ -33,7 +33,7 @@ FEWEST_ENTRIES = 10
 class Change(Value, array_like=True):
     """A metric's change from the previous release, with its 98 % confidence interval.
 
-    A ``ratio`` is the new value divided by the old one. An ``amount`` is the new value minus the old one.
+    ``kind`` is either ``ratio`` (the new value divided by the old one) or ``amount`` (the new value minus the old one).
     """
 
     kind: Literal["ratio", "amount"]
@@ -84,7 +84,10 @@ class History(Value):
 
 
 class HistoryStore(Protocol):
-    """Stores one service's history. Each method raises a ``SimianError`` if the store is unavailable."""
+    """Stores the history of release comparisons for one service.
+
+    Each method raises a ``SimianError`` if the store is unavailable.
+    """
 
     def read(self) -> History:
         """Return the stored history, which is empty if nothing has been stored yet."""

@@ -60,7 +60,7 @@ class LedgerHistory(Value):
         self.ledger.append(self.event_factory.create(Phase.COMPARED, payload=data))
 
     def _events(self, *, is_good: bool) -> Iterator[AuditEvent]:
-        """Yield this comparison's events, newest first.
+        """Yield the ledger's COMPARED events that were recorded under ``self.name``, newest first.
 
         If ``is_good`` is True, yield the events that mark a release as good. Otherwise, yield the events that record
         comparison results.

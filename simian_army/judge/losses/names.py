@@ -114,7 +114,7 @@ def find_good(name: str, groups: tuple[str, str], names: Names, history: History
 
 
 def has_role(groups: tuple[str, str]) -> bool:
-    """Return True if either of the two names is a role, such as ``canary``, rather than a specific release."""
+    """Return True if either group is named after a rollout role, such as ``canary``, rather than a release."""
     return any(_roles(groups))
 
 
@@ -124,7 +124,7 @@ def _in_full(name: str, known: Sequence[str]) -> str:
 
 
 def _roles(groups: tuple[str, str]) -> tuple[bool, bool]:
-    """Return two flags, one per name: True for a rollout role such as ``canary``, False for a specific release.
+    """Return whether each of the two names is a rollout role, such as ``canary``, rather than a release name.
 
     In a pair such as ``("web", "web-primary")``, both names count as roles: the name without a suffix refers to the
     canary.

@@ -185,7 +185,7 @@ def _notes(chain: Chain, losses: Sequence[Loss]) -> Iterator[str]:
 def _rank(metric: Metric, loss: Loss) -> tuple[bool, int, float]:
     """Return a sort key that puts the metric with the worst cumulative regression first.
 
-    The first metrics in this order get a trend line. Metrics whose cumulative change is unknown come last, because
+    Trend lines are drawn for the top-ranked metrics. Metrics whose cumulative change is unknown come last, because
     there is nothing to plot.
     """
     return loss.difference is None, WORST_FIRST.index(loss.status), -times_allowed(metric, loss.difference)

@@ -15,7 +15,7 @@ from simian_army.judge.differences import is_number
 from simian_army.judge.model import Judgement, MetricResult, Series
 
 LISTED = 100
-"""The maximum number of metrics whose results are stored in the ledger, to be listed in a run's report."""
+"""The maximum number of metric results to store in the ledger for a run's report."""
 
 DRAWN = 12
 """The maximum number of metrics whose time series are stored in the ledger, to be plotted in a run's report."""
@@ -42,7 +42,7 @@ class History(Struct):
     evidence: list[Series] = field(default_factory=list)
 
     def add(self, time: float, affected: Series, unaffected: Series, evidence: Series = ()) -> None:
-        """Add the sample that begins at this time. Skipped times are filled with empty rows."""
+        """Add the sample for the interval that starts at ``time``. Fill any skipped intervals with empty rows."""
         if not self.affected:
             self.start = time
         missing = round((time - self.start) / self.every) - len(self.affected)

@@ -168,7 +168,9 @@ def _mean(members: Sequence[Series]) -> Series:
 
 
 def from_cloudwatch(metrics: Sequence[str], statistic: str, releases: Releases, buckets: Buckets) -> Measured:
-    """Read two releases' metrics from CloudWatch. Each release is given as dimensions: ``NAME=VALUE,...``.
+    """Read two releases' metrics from CloudWatch.
+
+    Each release is identified by its CloudWatch dimensions, in the form ``NAME=VALUE,...``.
 
     Raises:
         UsageError: an argument is invalid.

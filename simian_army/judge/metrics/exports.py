@@ -71,10 +71,10 @@ INSPECTED = 1 << 16
 
 
 def reject_known_export(file: Path, text: str) -> None:
-    """Raise an error if the text is in a known export format that must be converted first.
+    """Raise an error if the file is another tool's export, in a format that we recognise but cannot parse.
 
     Raises:
-        UsageError: the file must be converted. The message includes the command.
+        UsageError: the file must be converted or exported again. The message explains how.
     """
     start = text[:INSPECTED].lstrip()
     for export in EXPORTS:

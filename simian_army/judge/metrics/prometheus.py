@@ -1,4 +1,4 @@
-"""Read the values of PromQL queries over time."""
+"""Read time series from Prometheus with PromQL range queries."""
 
 from __future__ import annotations
 
@@ -96,7 +96,9 @@ class PrometheusMetrics(Value):
 
 
 def read_prometheus(server: ProbeServer, query: str, buckets: Buckets) -> ByLabels:
-    """Run a range query and return its series, keyed by labels, with the value (or None) at the end of each bucket.
+    """Run a range query and return the resulting series, keyed by their labels.
+
+    Each series has one value per time bucket, evaluated at the end of that bucket. Missing values are None.
 
     Raises:
         UsageError: the query is invalid.
@@ -188,6 +190,9 @@ def _text(labels: Mapping[str, str]) -> str:
 
 
 def _escaped(text: str) -> str:
-    """Escape text for a PromQL string. Labels are untrusted: they come from workloads, and often from their clients."""
+    """Escape text for use in a PromQL string literal.
+
+    Metric labels are untrusted input: workloads set them, often using data from client requests.
+    """
     text = text.replace("\\", "\\\\").replace('"', '\\"')
     return text if text.isprintable() else "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

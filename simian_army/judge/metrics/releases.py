@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from simian_army.platforms.probe_server import ProbeServer
 
 VECTOR = "(... or vector(0)) / ..."
-"""The PromQL idiom that returns 0 when an error series does not exist yet."""
+"""The PromQL idiom that makes an error rate 0 when the error counter has no time series yet."""
 
 Releases: TypeAlias = tuple[str, str]
 """The two releases to compare, as ``(new, old)``.

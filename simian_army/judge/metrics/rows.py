@@ -1,4 +1,4 @@
-"""Split a CSV or JSON file into rows of named cells, without interpreting the cells."""
+"""Read a CSV or JSON file into rows that map column names to raw string values."""
 
 from __future__ import annotations
 

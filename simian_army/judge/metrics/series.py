@@ -16,7 +16,7 @@ from simian_army.judge.metrics.members import MEMBERS
 from simian_army.judge.model import Series
 
 Samples: TypeAlias = Iterable[tuple[float, float]]
-"""Pairs of a Unix time and a value."""
+"""``(timestamp, value)`` pairs, with timestamps in Unix time."""
 
 ROUNDING = 1e-6
 
@@ -64,7 +64,8 @@ class Buckets(Value):
 class Pair(Value):
     """Identifies a time series that is compared between the affected and the unaffected group.
 
-    ``query`` is the index of the query that returns the series. ``labels`` is None if that query returns only one.
+    ``query`` is the index of the query that returns the series. ``labels`` identifies the series in the query's
+    results, and is None if the query returns a single series.
     """
 
     query: int
@@ -138,7 +139,11 @@ def _labels(name: str, query: str, affected: ByLabels, unaffected: ByLabels) -> 
 
 
 def _is_grouped(query: str, series: Sequence[str]) -> bool:
-    """Return whether every label identifies what is measured (such as a URL path) rather than a pod or instance."""
+    """Return True if every series has labels, and all of them appear in the query's ``by (...)`` clauses.
+
+    This is the case for ``max by (path)``, for example. Grouping by a label that the query uses to select pods or
+    instances does not count.
+    """
     groups = {label.strip() for labels in _BY.findall(query) for label in labels.split(",")}
     groups -= set(_SELECTS_MEMBERS.findall(query))
     return all(labels and set(_LABEL.findall(labels)) <= groups for labels in series)

@@ -22,7 +22,7 @@ Rows that have the same timestamp but come from different pods or hosts are aver
 """
 
 METRIC_NAMES = ("metric", "metric_name", "__name__", "series", "query")
-"""Text columns with these names identify what a row measures."""
+"""The headers of text columns that hold each row's metric name."""
 
 _VALUE = re.compile(r"[^\w]{0,3}([0-9]|(true|false|yes|no|inf|infinity)$)", re.IGNORECASE)
 """Matches a cell that looks like a number or a boolean.

@@ -1,1 +1,1 @@
-"""Notifications: their text, and how they are delivered without delaying the agent."""
+"""Format notifications and deliver them without blocking the agent."""

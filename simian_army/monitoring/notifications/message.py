@@ -221,7 +221,7 @@ def _author(event: AuditEvent) -> str:
 
 
 def _facts(event: AuditEvent, fleet: str) -> dict[str, object]:
-    """Return the event's fields for notifiers that send data instead of text."""
+    """Return the event's fields, for notifiers that send structured data instead of a text message."""
     fields = {
         "fleet": fleet,
         "phase": str(event.phase),

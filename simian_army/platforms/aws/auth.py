@@ -28,7 +28,10 @@ class ResponseDates:
     _latest: dict[tuple[str, str], ServerDate | None] = field(default_factory=dict, init=False)
 
     def latest(self, service: str, region: str) -> ServerDate | None:
-        """Return the date of the latest response; None if there was none or it had no Date header."""
+        """Return the server time from the latest response's ``Date`` header.
+
+        Return None if there has been no response yet, or if the header was missing.
+        """
         return self._latest.get((service, region))
 
     def listen(self, client: Any, key: ClientKey) -> None:
@@ -68,9 +71,9 @@ class CallerIdentity(Value):
 class Login:
     """An authenticated session for one AWS account.
 
-    If ``expected`` is set, the credentials must belong to that account. If not, they may belong to any configured
-    account, or to any account at all if none are configured. If the session uses an assumed role, ``root`` is the login
-    from which the role is assumed. ``load_session`` reloads the credentials.
+    If ``expected`` is set, the credentials must belong to that account. Otherwise, they must belong to one of the
+    configured accounts. If no accounts are configured, any account is accepted. If the session uses an assumed role,
+    ``root`` is the login from which the role is assumed. ``load_session`` reloads the credentials.
 
     Clients are created on first use, one for reads and one for writes in each service and region. Clients are
     thread-safe; the session is not, so it is used under the lock.

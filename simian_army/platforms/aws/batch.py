@@ -1,4 +1,4 @@
-"""Read many instances in one account and region with few requests."""
+"""Describe EC2 instances in one account and region in batches, to reduce the number of API calls."""
 
 from __future__ import annotations
 

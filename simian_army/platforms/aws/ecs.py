@@ -22,7 +22,7 @@ SERVICE, CLUSTER = "Service", "Cluster"
 """
 
 _BATCHES = {"clusters": 100, "containerInstances": 100, "services": 10, "tasks": 100}
-"""How many objects of each kind one request may describe."""
+"""The maximum number of resources of each kind in one ECS ``Describe*`` request."""
 
 _ABSENT_CLUSTER = {"cluster": "{name}"}
 CLUSTER_READS: Mapping[str, Mapping[str, Any]] = {
@@ -37,7 +37,7 @@ Each maps to the parameters of the request that `simian check` sends to test the
 
 
 class Cluster(Value):
-    """An ECS cluster, identified by its name, with the client for its region."""
+    """An ECS cluster's name and the AWS client for its region."""
 
     region_client: RegionClient
     name: str
@@ -53,7 +53,10 @@ class Cluster(Value):
             return []
 
     def describe(self, kind: str, names: Iterable[str]) -> list[Obj]:
-        """Describe the named ``tasks``, ``services`` or ``containerInstances``; empty if the cluster was deleted."""
+        """Fetch the details of the named ``tasks``, ``services`` or ``containerInstances``.
+
+        Return an empty list if the cluster has been deleted.
+        """
         try:
             return describe(self.region_client, kind, names, cluster=self.name)
         except Gone:
@@ -95,7 +98,8 @@ def clusters_of(region_client: RegionClient, arn: str) -> list[Cluster]:
 def cluster_levels(found: Sequence[Cluster]) -> dict[str, Level]:
     """Read the tags of these ECS clusters. A cluster's tags can enable or disable faults for its tasks and services.
 
-    Return ``{cluster name: Level}``, where ``Level.labels`` holds the tags, or None if they cannot be read.
+    Return ``{cluster name: Level}``, with each cluster's tags in ``Level.labels``. That field is None if the tags
+    cannot be read.
     """
     tags: dict[str, Mapping[str, str]] = {}
     try:

@@ -24,9 +24,10 @@ TEMPLATE_VERSION = "aws:ec2launchtemplate:version"
 IN_SERVICE = "InService"
 
 INCLUDE_MANAGED = {"IncludeManagedResources": True}
-"""The parameter that makes EC2 list managed resources, such as EKS Auto Mode nodes, which it hides by default.
+"""The request parameter that makes EC2 also list AWS-managed resources, such as EKS Auto Mode nodes.
 
-Use it to find what a fault affects. Searches for targets omit it, because only AWS may stop a managed instance.
+EC2 hides these resources by default. Pass this parameter when listing the resources that a fault affects. Target
+discovery omits it, because only AWS may stop a managed instance.
 """
 
 MEMBER = "aws:autoscaling:groupName"
@@ -34,7 +35,7 @@ MEMBER = "aws:autoscaling:groupName"
 
 
 def instance(raw: Any) -> dict[str, Any]:
-    """Return the instance with its tags as a mapping.
+    """Parse AWS's description of an EC2 instance, converting its tags to a mapping.
 
     Raises:
         ValueError: a required field is missing.

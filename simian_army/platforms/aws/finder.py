@@ -161,7 +161,7 @@ def _resources(region_client: RegionClient, selector: Selector, needs: Sequence[
 
 
 def _zones_of(group: Obj, zones: Mapping[str, frozenset[str]] | None) -> list[str] | None:
-    """Return the zones of a group's load balancers; None if they are unknown."""
+    """Return the availability zones of an Auto Scaling group's load balancers, or None if unknown."""
     if zones is None:
         return None
     return sorted({zone for arn in group.get("TargetGroupARNs") or () for zone in zones.get(str(arn), ())})

@@ -80,8 +80,8 @@ class AwsLists(Struct):
     def levels(self, region_client: RegionClient, names: Iterable[str]) -> dict[str, tuple[Level, ...]]:
         """Read the tags of Auto Scaling groups. A group's tags can enable or disable faults for its instances.
 
-        Return one ``Level`` per group name, wrapped in a tuple for use as ``Target.levels``. Its ``labels`` are the
-        group's tags, or None if they cannot be read.
+        Return a mapping from each group's name to a tuple of one ``Level``, for use as ``Target.levels``.
+        ``Level.labels`` holds the group's tags, or None if they cannot be read.
         """
         wanted = sorted(set(names) - {""})
         tags: dict[str, dict[str, str]] = {}

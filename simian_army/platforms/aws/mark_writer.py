@@ -30,7 +30,8 @@ _TYPE = "auto-scaling-group"
 class WrittenMarks(Value):
     """Tracks the fault tags (marks) that this process has added to AWS resources and not yet removed. Thread-safe.
 
-    AWS tags are eventually consistent, so a revert may not see tags that were just written. It must still delete them.
+    AWS tags are eventually consistent, so a revert may not see tags that were just written. The revert must delete
+    those tags anyway.
     """
 
     _macs: set[str] = field(default_factory=set)

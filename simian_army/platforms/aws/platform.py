@@ -74,7 +74,7 @@ class Aws(Value):
 
     @property
     def unreadable(self) -> int:
-        """The number of unreadable objects that listings have skipped so far."""
+        """The number of resources skipped so far in list responses because they could not be read."""
         return self.finder.lists.unreadable
 
     def find(self, selector: Selector) -> list[Target]:
@@ -244,8 +244,8 @@ class Aws(Value):
     def has_mark(self, obj: Json, mark: Mark) -> bool:
         """Return whether a resource has any of the tags that store ``mark``, the record of an active fault.
 
-        AWS can be slow to show new tags. So also return True if this process wrote the mark and the resource does not
-        show any marks yet.
+        Because AWS tags are eventually consistent, also return True if this process wrote the mark and no marks are
+        visible on the resource yet.
         """
         return bool(aws_marks.tags_to_remove(obj["Tags"], mark)) or (
             mark in self.written_marks and not self.describe_marks(obj)

@@ -31,7 +31,7 @@ Load = Callable[[], Any]
 
 
 class ClientKey(NamedTuple):
-    """The cache key of a client. ``act`` is true for a client that sends mutating requests."""
+    """The cache key for an AWS client. ``act`` is true for a client that sends mutating requests."""
 
     service: str
     region: str

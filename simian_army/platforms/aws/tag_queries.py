@@ -35,7 +35,9 @@ class TagRequirement(Value):
 
 
 def parse(query: str) -> tuple[TagRequirement, ...]:
-    """Parse a query into its requirements, all of which must hold: ``app=shop,tier in (a,b),env!=prod,team,!x``.
+    """Parse a tag query, such as ``app=shop,tier in (a,b),env!=prod,team,!x``, into its requirements.
+
+    A resource matches only if it meets all of them.
 
     As in Kubernetes, ``!=`` and ``notin`` also match if the tag is missing. Keys and values that contain spaces, commas
     or parentheses must be in double quotes, as must keys that contain ``=`` or ``!``.

@@ -67,7 +67,10 @@ def text_under(metadata: AnnotatedObject, key: str) -> str | None:
 
 
 def last_writer(meta: AnnotatedObject, key: str) -> ManagedFields:
-    """Return the field manager that last set an annotation or label. It is only a hint: clients can use any name."""
+    """Return the field manager that last set an annotation or label.
+
+    This does not prove who made the change, because clients choose their own field manager names.
+    """
     return next((entry for entry in meta.managed_fields or () if _has_written(entry, key)), ManagedFields())
 
 

@@ -113,7 +113,7 @@ def context_access(context: Context, clock: Clock, timeout: float) -> Access:
 
 
 def service_account_access(folder: Path, environment: Mapping[str, str]) -> Access:
-    """Return the server and credentials of this pod's service account.
+    """Return the in-cluster API server address and this pod's service account credentials.
 
     Raises:
         OSError, ValueError: the process is not running in a pod, or the pod has no service account.

@@ -105,7 +105,10 @@ class Checks(Value):
                 )
 
     def _is_installed(self, kind: Kind) -> bool:
-        """Return whether this kind is installed. Return True on errors, which the permission checks then report."""
+        """Return whether the API server serves this resource kind.
+
+        If the request fails, return True and leave the permission checks to report the error.
+        """
         try:
             served = self.client.read_object(Call("get", path=f"/apis/{kind.group}/{kind.version}")) or {}
         except SimianError:

@@ -18,7 +18,7 @@ KEPT = 30.0
 
 
 class Catalog(Struct):
-    """Looks up kinds by group and name, and caches those that it finds."""
+    """Looks up Kubernetes resource kinds by API group and name, and caches successful lookups."""
 
     client: KubernetesClient
     _known: dict[tuple[str, str], Kind] = field(default_factory=dict)
@@ -56,7 +56,9 @@ class Catalog(Struct):
         return kind.group in self.groups() and self.find(kind.api_version, kind.name) is not None
 
     def groups(self) -> dict[str, list[str]]:
-        """Return the served API groups, each with its versions, the preferred one first. Cached for 30 s.
+        """Return the versions of each served API group, with the preferred version first.
+
+        The result is cached for 30 s.
 
         Raises:
             Forbidden, PlatformError: the discovery API cannot be read.

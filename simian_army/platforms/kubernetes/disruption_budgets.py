@@ -67,7 +67,10 @@ class Budgets(Value):
 
 
 def list_budgets(lists: ObjectLists, scopes: Collection[str], *, wide: bool) -> Budgets:
-    """Return the budgets in these namespaces, using one cluster-wide list (``wide``) or one list per namespace."""
+    """Return the PodDisruptionBudgets in these namespaces.
+
+    If ``wide`` is True, list them cluster-wide. Otherwise, list each namespace separately.
+    """
     namespaces = ([""] if wide else sorted(scopes)) if scopes else []
     lists_found = run_in_parallel(lambda namespace: _list_budgets(lists, namespace), namespaces)
     readable = [namespace for namespace, found in zip(namespaces, lists_found, strict=True) if found is not None]

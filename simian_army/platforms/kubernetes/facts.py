@@ -141,7 +141,7 @@ def _daemonset(obj: Json, pods: int) -> int:
 
 
 def _count(setting: object, pods: int, default: int, *, round_up: bool = False) -> int:
-    """Resolve a pod count or percentage to a number, rounding as the controller does."""
+    """Convert an integer or percentage to a number of pods, rounding as the workload's controller does."""
     if isinstance(setting, int):
         return min(setting, pods)
     percent = whole_number(setting.removesuffix("%")) if isinstance(setting, str) else None

@@ -122,7 +122,7 @@ class Finder(Value):
         faults created, ``Target.facts["made"]`` is True.
 
         Raises:
-            PlatformError: the kind is unknown, or a list is not complete.
+            PlatformError: the kind is unknown, or the objects could not all be listed.
         """
         try:
             return self._find(selector, wide=True)
@@ -179,7 +179,7 @@ class Finder(Value):
         return (split_by_node(selector, nodes), frozenset()) if few else ([selector], frozenset(nodes))
 
     def owners(self, *, wide: bool = False) -> Owners:
-        """Return a new cache of owners and namespaces."""
+        """Return a new cache for looking up objects' namespaces and owners, such as a pod's ReplicaSet."""
         return Owners(MetadataLists(self.lists), self.catalog, wide)
 
     def _facts(self, selector: Selector, entries: Sequence[ReadObject], *, wide: bool) -> list[Json]:

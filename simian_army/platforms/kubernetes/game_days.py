@@ -49,7 +49,7 @@ class Listing(Value):
     """The result of listing GameDays.
 
     ``objects`` holds a limited number of GameDays per namespace, and ``counts`` gives each namespace's total.
-    ``errors`` has a message for each list that failed.
+    ``errors`` has a message for each failed list request.
     """
 
     objects: list[GameDayObject]

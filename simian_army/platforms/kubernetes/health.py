@@ -119,7 +119,7 @@ class CustomHealth(Value):
 
 
 class _OwnedPod(Value):
-    """A pod and its owners, the closest first."""
+    """A pod and its chain of owners, starting with its direct owner."""
 
     entry: Entry
     owners: tuple[OwnerRef, ...]

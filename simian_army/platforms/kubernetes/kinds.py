@@ -14,7 +14,7 @@ PLATFORM = "kubernetes"
 class Kind(Value):
     """A Kubernetes API resource type. ``group`` is empty for the core group.
 
-    ``optional`` kinds are custom resources of other products, which are not installed in every cluster.
+    ``optional`` kinds are third-party custom resources, whose CRDs may not be installed.
     """
 
     group: str

@@ -57,7 +57,7 @@ T = TypeVar("T")
 
 
 class PageReader(msgspec.Struct):
-    """Reads the pages of a list.
+    """Fetches the pages of a paginated Kubernetes list request.
 
     A protobuf response begins with the continue token, so the next page is requested before the current one has fully
     arrived.
@@ -125,7 +125,9 @@ class ObjectLists:
     warnings: ReadWarnings = field(default_factory=ReadWarnings, init=False)
 
     def all(self, call: Call) -> list[Entry]:
-        """Return every object that matches. Objects that cannot be parsed are left out, counted and logged by name.
+        """Return every object that matches the list request ``call``.
+
+        Objects that cannot be parsed are skipped and counted, and their names are logged.
 
         Raises:
             Forbidden, PlatformError: the list is not complete.

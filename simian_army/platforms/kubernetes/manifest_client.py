@@ -32,7 +32,7 @@ KEDA = "keda.sh"
 
 
 class ManifestClient(KubernetesClient):
-    """An offline client that serves reads from a list of complete objects."""
+    """An offline client that serves reads from an in-memory list of objects with their defaults filled in."""
 
     __slots__ = ("objects",)
 

@@ -145,7 +145,8 @@ class MetadataParser:
     def with_annotations(self, entry: Entry) -> Entry:
         """Copy some of an object's annotations into its labels, so that callers only need to check the labels.
 
-        This applies to the opt-out annotations and to those passed to the constructor. ``entry`` is modified in place.
+        Only the opt-out annotations and the annotations named in the parser's constructor are copied. ``entry`` is
+        modified in place.
         """
         if entry.metadata.labels:
             entry.metadata.labels = limited_texts(entry.metadata.labels)
@@ -202,7 +203,7 @@ def parse_page(
 
 
 def parse_metadata(obj: object, forms: MetadataParser = PLAIN) -> Meta | None:
-    """Return the metadata of a complete object; None if the metadata cannot be parsed."""
+    """Extract the metadata from a full Kubernetes object, or return None if it cannot be parsed."""
     try:
         entry: Entry = msgspec.convert(obj, forms.entry)
         return forms.with_annotations(entry).metadata

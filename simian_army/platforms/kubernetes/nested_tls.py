@@ -43,7 +43,7 @@ class NestedTls(socket.socket):
             rest = rest[self.send(rest) :]
 
     def _finish(self, step: Callable[..., Any], *arguments: Any) -> Any:
-        """Run a TLS operation to completion, sending and receiving data as it requires."""
+        """Run a TLS operation to completion, sending and receiving data as needed."""
         while True:
             try:
                 return step(*arguments)

@@ -99,7 +99,10 @@ _COMPARED = {"Gt": ">", "Lt": "<"}
 
 
 class Node(Value):
-    """A node. ``zone`` is empty if it has none, and ``taints`` holds the taints that repel pods."""
+    """The fields of a node that affect scheduling.
+
+    ``zone`` is empty if the node has no zone label. ``taints`` excludes ``PreferNoSchedule`` taints.
+    """
 
     name: str
     labels: Mapping[str, str]

@@ -1,4 +1,4 @@
-"""Find an object's chain of owners, up to the top-level one, with the labels of each."""
+"""Resolve an object's chain of owners up to the top-level owner, and read each owner's labels."""
 
 from __future__ import annotations
 

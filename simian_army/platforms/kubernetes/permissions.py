@@ -62,7 +62,8 @@ class PermissionNeeds(Value):
     - ``floors``: whether guards read PodDisruptionBudgets (``pdb``) and autoscalers (``hpa``).
     - ``webhooks``: whether guards read which Services the API server itself calls.
     - ``pressure``: whether guards read node conditions.
-    - ``rollouts``: whether the immune system watches rollouts; ``rollback``: whether it may roll them back.
+    - ``rollouts``: whether the agent monitors rollouts (the "immune system" feature); ``rollback``: whether it may roll
+      them back.
     - ``references``: whether a rollback first checks that the old revision's ConfigMaps still exist. The rollback
       continues if this permission is missing.
     - ``revisions``: whether earlier revisions of workloads are read.
@@ -236,7 +237,7 @@ class PermissionRow(Value):
 
 
 def _makers() -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield each API group that has pod-creating kinds, together with the plural names of those kinds."""
+    """Yield ``(API group, plural resource names)`` for the resources that create pods."""
     kinds = [kind for name, kind in KINDS.items() if name in MAKERS]
     for group in dict.fromkeys(kind.group for kind in kinds):
         yield group, tuple(kind.plural for kind in kinds if kind.group == group)

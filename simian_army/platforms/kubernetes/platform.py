@@ -453,7 +453,10 @@ class Kubernetes(Value):
         )
 
     def _change(self, call: Call) -> dict[str, Any]:
-        """Send a write and return the response. Raise ``Unknown`` if the response is not a Kubernetes object."""
+        """Send a write request and return the response.
+
+        Raise ``Unknown`` if the response is not a Kubernetes object.
+        """
         body = self.client.act(call)
         try:
             answer = decode_object(self.client.host, call, body)

@@ -215,7 +215,10 @@ _UNKNOWN_OWNER = Target("", "", "", "", "", "", None, {})
 
 
 def _state(entry: Entry) -> PodState:
-    """Reduce a listed Pod object to a ``PodState``, to save memory. The pod's owner is not filled in yet."""
+    """Reduce a Pod from a list response to a ``PodState``, to save memory.
+
+    The pod's owner is not filled in yet.
+    """
     return pod_state(_UNKNOWN_OWNER, entry.whole or {})
 
 

@@ -118,7 +118,10 @@ class PolicyReports(Value):
         return [Call("list", kind, scope, query=query) for scope in (("",) if namespaces is None else namespaces)]
 
     def _send(self, calls: Sequence[Call]) -> None:
-        """Send the changes. If the server rejects one, for example because of a quota, the others are still sent."""
+        """Send the API requests that create, update or delete policy reports.
+
+        If the server rejects one request, for example because of a quota, the others are still sent.
+        """
         errors = list(filter(None, run_in_parallel(self._try, calls)))
         if errors:
             warn("cannot write policy reports", number=str(len(errors)), why=str(errors[0]))

@@ -199,7 +199,7 @@ def _single_fields(data: bytes, at: int, end: int) -> tuple[dict[int, bytes], in
 
 
 def _open_envelope(body: bytes) -> tuple[str, int, int]:
-    """Return the kind of a response, and the start and end offsets of its content."""
+    """Return a protobuf response's Kubernetes ``kind``, and the start and end offsets of its payload."""
     fields = {key: (start, end) for key, start, end in _fields(body, len(MAGIC), len(body))}
     kind = _message(body, *fields[_TYPE])[_KIND]
     return kind.decode(), *fields[_CONTENT]
@@ -238,7 +238,10 @@ def _expect_integer(key: int) -> None:
 
 
 def _integer(data: bytes, at: int) -> tuple[int, int]:
-    """Return the varint at a position, and the position after it. Each byte holds seven bits, low bits first."""
+    """Decode the varint at offset ``at``, and return its value and the next offset.
+
+    Each byte holds seven bits, low bits first.
+    """
     value, shift = data[at] & 127, 7
     while data[at] > 127:
         at += 1

@@ -15,9 +15,9 @@ _METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELE
 class Call(Value):
     """A Kubernetes API request. ``verb`` is the RBAC verb.
 
-    ``partial`` requests only metadata, and ``protobuf`` requests it as protobuf if the server supports that. ``table``
-    requests the columns that kubectl prints. ``merge`` sends a merge patch instead of a JSON patch, and ``path`` is the
-    URL path of a non-resource request, such as ``/version``.
+    Set ``partial`` to fetch only metadata, and ``protobuf`` to fetch that metadata as protobuf where supported. Set
+    ``table`` to fetch the columns that kubectl prints. ``merge`` sends a merge patch instead of a JSON patch, and
+    ``path`` is the URL path of a non-resource request, such as ``/version``.
     """
 
     verb: str
@@ -72,4 +72,7 @@ class Call(Value):
 
 
 FEW = 3
-"""Up to this many objects of one kind and namespace are read individually; beyond that, they are listed."""
+"""The maximum number of objects to fetch individually, per kind and namespace.
+
+If more are needed, a list request is used instead.
+"""

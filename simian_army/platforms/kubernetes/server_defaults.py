@@ -1,4 +1,4 @@
-"""Apply the defaults that an API server sets in an object's spec on creation."""
+"""Fill in an object's spec with the defaults that the API server would apply at creation."""
 
 from __future__ import annotations
 

@@ -71,7 +71,7 @@ class ClusterSettings(Value):
     - ``namespaces``: glob patterns for the namespaces to use. A leading ``!`` excludes the matching namespaces.
     - ``timeout``: the request timeout in seconds. ``page_size``: the number of objects per page of a list.
     - ``keep``: how many pods of a workload must stay ready.
-    - ``floors``: the sources of lower limits on a workload's pod count, ``pdb`` and ``hpa`` (see
+    - ``floors``: which objects set a workload's minimum pod count: ``pdb``, ``hpa``, both or neither (see
       disruption_budgets.py).
     - ``zones``: whether guards need the zones and regions of pods, which requires listing nodes.
     - ``marked``: kinds of object that faults may mark with a label and annotations, besides nodes and pods.
@@ -81,7 +81,7 @@ class ClusterSettings(Value):
     - ``proxy_pods``: how faults run proxy pods.
     - ``webhooks``: whether guards need the Services that the API server itself calls.
     - ``pressure``: whether guards need the conditions of nodes.
-    - ``rollouts``: whether rollouts are monitored for harm; ``rollback``: whether harmful ones may be rolled back.
+    - ``rollouts``: whether to monitor rollouts for regressions. ``rollback``: whether harmful ones may be rolled back.
     - ``revisions``: whether earlier revisions of workloads are read.
     - ``reports``: whether findings are written as PolicyReport objects.
     - ``policies``: whether guards read the policy reports of other tools.

@@ -31,7 +31,7 @@ class SubjectFacts(TypedDict):
 
 
 def subject_facts(kind: str, obj: Json) -> SubjectFacts:
-    """Return an object's revision and container images, which record the version that a fault tested.
+    """Return an object's revision and container images, to record which version was tested.
 
     Images are keyed by container name; an object that runs no pods has none. For a node, the kubelet version and OS
     image are returned instead.

@@ -1,4 +1,7 @@
-"""Fetch the objects needed for a target's safety checks. Each object is read only once, and most in parallel."""
+"""Fetch the objects needed for a target's safety checks.
+
+Each object is read only once, and most of the requests run in parallel.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,10 @@ from simian_army.platforms.kubernetes.listing import AT_ONCE
 from simian_army.platforms.kubernetes.request import Call
 
 MAX_VERSION_AGE = 30.0
-"""How long a resourceVersion may be used to start a watch, in seconds. The API server keeps 75 s of history or more."""
+"""The maximum age, in seconds, of a resourceVersion that is used to start a watch.
+
+The API server retains at least 75 s of history.
+"""
 
 
 class _Metadata(TypedDict):

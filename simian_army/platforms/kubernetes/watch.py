@@ -170,7 +170,10 @@ class Copies:
         return copy
 
     def update(self, calls: Collection[Call]) -> dict[Call, Copy]:
-        """Refresh these cached lists with watches, and return them. Lists that could not be refreshed are omitted."""
+        """Use watch requests to update the cached results of the list requests in ``calls``.
+
+        Return the updated results, omitting any that could not be updated.
+        """
         now = self._now()
         self._copies = {call: copy for call, copy in self._copies.copy().items() if now - copy.since < KEEP}
         copies = {call: copy for call in calls if (copy := self._copies.get(call))}

@@ -23,7 +23,7 @@ from simian_army.platforms.kubernetes.metadata import Cursor
 from simian_army.platforms.kubernetes.request import Call
 
 KEPT = 30.0
-"""Seconds for which responses are cached."""
+"""How long the Services behind webhooks and API services, and their selectors, are cached, in seconds."""
 
 PAGE = 100  # objects; one CustomResourceDefinition may have 1 MiB
 IN_CLUSTER = r"([a-z0-9-]+)\.([a-z0-9-]+)\.svc(\.[a-z0-9.-]+)?"

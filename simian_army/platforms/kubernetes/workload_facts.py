@@ -261,7 +261,7 @@ def _status(budget: Budget) -> BudgetStatus:
 
 
 def _serves(service: Json) -> bool:
-    """Return whether a Service serves clients. A Service that exposes only metrics ports does not."""
+    """Return whether a Service takes client traffic. A Service that exposes only metrics ports does not."""
     ports = at(service, "spec.ports") or ()
     return not ports or any(map(is_for_clients, ports))
 

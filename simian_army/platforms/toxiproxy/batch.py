@@ -1,4 +1,7 @@
-"""Remove the toxics of many faults from one server, listing its proxies only twice: before and after."""
+"""Remove several faults' toxics from one server in a single batch.
+
+The server's proxies are listed only twice: once before the removals and once after.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from simian_army.platforms.toxiproxy.client import Blocked
 from simian_army.platforms.toxiproxy.server import ProxyServer, names_on
 
 MAX_REQUESTS = 8
-"""The maximum number of concurrent removals."""
+"""The maximum number of concurrent requests to remove toxics."""
 
 SEND_FOR = 10.0
 """The time limit for sending a batch of removal requests, in seconds. The next attempt removes any remaining toxics."""

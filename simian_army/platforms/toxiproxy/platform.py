@@ -49,7 +49,7 @@ class Toxiproxy(Value):
 
     @property
     def unreadable(self) -> int:
-        """The number of unreadable proxies that listings have skipped so far."""
+        """The number of unreadable entries skipped so far while listing proxies."""
         return sum(server.unreadable for server in self.servers)
 
     def find(self, selector: Selector) -> list[Target]:

@@ -61,7 +61,10 @@ class ProxyServer:
         return parts.netloc if parts.port else f"{parts.netloc}:{_PORTS.get(parts.scheme, 0)}"
 
     def target_of(self, proxy: Json) -> Target:
-        """Convert a proxy's description to a target. Proxies have no owner, labels or creation time."""
+        """Convert a proxy's JSON object to a target.
+
+        Proxies have no owner, labels or creation time.
+        """
         name, toxics = proxy["name"], sorted(toxic["name"] for toxic in proxy["toxics"])
         facts = {**{fact: proxy[fact] for fact in ("enabled", "listen", "upstream")}, "toxics": toxics}
         return Target(PLATFORM, PROXY, id_of(self.endpoint, name), name, self.place, "", None, {}, (), facts)

@@ -17,7 +17,10 @@ from simian_army.report.findings.file_lines import hash_lines, path_in_repositor
 
 SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 LEVELS = {"error": "error", "warning": "warning"}
-"""SARIF's level for each severity. All others are notes."""
+"""Maps severities to SARIF levels.
+
+A severity that is not listed gets the level ``note``.
+"""
 
 
 def write_sarif(findings: Sequence[Finding], reasons: Mapping[str, str]) -> str:

@@ -28,8 +28,10 @@ def check_changed_meanwhile(harness: FaultHarness) -> None:
 
 
 def check_gone_meanwhile(harness: FaultHarness) -> None:
-    """Injecting into a deleted target is refused. If the target is deleted during the fault, the revert succeeds,
-    cleans up any other objects, and does not touch a new object of the same name.
+    """The fault handles a target that is deleted before or after the injection.
+
+    Injecting into a deleted target is refused. If the target is deleted while the fault is active, the revert succeeds,
+    cleans up the fault's other objects, and does not touch a new object with the target's name.
     """
     if harness.kind().reversible:
         held = _inject(harness)
@@ -67,9 +69,10 @@ def check_mark_forged(harness: FaultHarness) -> None:
 
 
 def _expect_marks_kept(harness: FaultHarness) -> None:
-    """Check that ``inject`` does not overwrite a mark that another run left on the target.
+    """Check that ``inject`` does not overwrite a fault annotation or tag left on the target by another run.
 
-    It may raise an error without changing anything, or inject the fault and leave the existing mark in place.
+    ``inject`` may either raise an error without changing anything, or succeed and preserve the existing annotation or
+    tag.
     """
     fault = harness.fault()
     harness.world.forge(fault.target, _forge(replace(harness.mark(fault), undo={"stranger": 1})))

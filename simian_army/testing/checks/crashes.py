@@ -26,8 +26,11 @@ def check_crash_points(harness: FaultHarness) -> None:
 
 
 def check_timeouts(harness: FaultHarness) -> None:
-    """If any call times out or the platform is down, the fault raises only `simian_army` errors, does not retry
-    forever, and can be reverted later. `Refused`, `Conflict`, `Gone` and `Forbidden` mean that nothing changed."""
+    """The fault handles a timeout or a platform outage during any call.
+
+    It raises only `simian_army` errors, does not retry forever, and can be reverted later. It raises `Refused`,
+    `Conflict`, `Gone` or `Forbidden` only if nothing was changed.
+    """
     list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_preparing))
     list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_observing))
     list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_injecting))

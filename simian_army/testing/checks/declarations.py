@@ -61,8 +61,10 @@ def check_json(harness: FaultHarness) -> None:
 
 
 def check_permissions(harness: FaultHarness) -> None:
-    """Across all test cases, `permissions` lists exactly what the fault needs beyond reading targets, and
-    `revert_permissions` lists exactly what its revert needs.
+    """The declared permissions exactly match those used across all test cases.
+
+    `permissions` covers the whole fault, but need not include read access to targets. `revert_permissions` covers the
+    revert.
     """
     kind, always_granted = harness.kind(), {*harness.world.always()}
     used, used_by_reverts = _used_permissions(harness)
@@ -153,6 +155,9 @@ def _revert_and_compare(harness: FaultHarness, fault: Fault, mark: Mark, before:
 
 
 def _revert_without_mark(harness: FaultHarness, fault: Fault, mark: Mark, before: Json) -> int:
-    """Try to revert a fault after removing its mark, because a revert may need extra permissions in that case."""
+    """Remove the fault's mark (such as an annotation or tag) from the target, then try to revert the fault.
+
+    This case is checked separately because a revert may need extra permissions when the mark is missing.
+    """
     harness.world.strip(fault.target)
     return _revert(harness, fault, mark, before)  # may fail: the change might be another writer's

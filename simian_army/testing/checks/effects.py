@@ -25,7 +25,10 @@ def check_prepare(harness: FaultHarness) -> None:
 
 
 def check_write_ahead(harness: FaultHarness) -> None:
-    """A new process can revert the fault given only the JSON result of `prepare`, or only the mark on the target."""
+    """A new process can revert the fault from its stored undo data.
+
+    Either source must be enough on its own: the JSON result of `prepare`, or the target's mark (an annotation or tag).
+    """
     for source in ("record", "mark"):
         fault, before = harness.prepared(), harness.world.look()
         mark = harness.mark(fault)
@@ -45,7 +48,7 @@ def check_write_ahead(harness: FaultHarness) -> None:
 
 
 def check_restores(harness: FaultHarness) -> None:
-    """`inject` makes a change, and the `restores` attribute lists every field that it changes on existing objects."""
+    """`inject` makes a change, and the `restores` attribute lists each field changed on existing objects."""
     fault, before = harness.prepared(), harness.world.look()
     harness.kind().inject(fault, harness.mark(fault))
     changed, restores = changed_paths(before, harness.world.look()), harness.kind().restores
@@ -138,7 +141,7 @@ def check_revert_many(harness: FaultHarness) -> None:
 
 
 def _combine(results: Sequence[Evidence]) -> Evidence:
-    """Merge several results into one, which is successful only if they all are.
+    """Merge several results into one that succeeds only if all of them succeeded.
 
     The merged result counts as in progress if some results are in progress and all the others succeeded.
     """

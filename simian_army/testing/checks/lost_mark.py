@@ -14,8 +14,9 @@ from simian_army.testing.lifecycle import FaultHarness
 
 
 def check_mark_lost(harness: FaultHarness) -> None:
-    """If the fault's mark is removed from the target, the revert still undoes the fault or else reports failure. This
-    check only warns.
+    """If the fault's mark is removed from the target, the revert must either undo the fault or report failure.
+
+    A violation produces only a warning.
     """
     left: list[str] = []
     with suppress(Exception):  # an exception is not a false success; other checks cover errors

@@ -14,8 +14,10 @@ from simian_army.testing.world import HasOtherPlaces, OtherPlace
 
 
 def check_other_place(harness: FaultHarness) -> None:
-    """If the agent is killed and reconnects to the wrong cluster, account, region or server, the revert changes nothing
-    there and does not falsely report success. The revert still works once the agent connects to the right one.
+    """A revert changes nothing in the wrong cluster, account, region or server.
+
+    An agent may connect to the wrong one after a crash. The revert must not falsely report success, and must still work
+    once the agent is connected correctly.
     """
     world = harness.world
     if not isinstance(world, HasOtherPlaces):

@@ -26,7 +26,10 @@ SHUTDOWN = 0.3  # seconds that a pod takes to shut down, whatever its grace peri
 
 
 def reconcile(cluster: Cluster, key: Key, startup: float) -> float:
-    """Advance a pod by one step. Return the seconds until the next step, or 0 if there is none."""
+    """Move a pod to the next stage of its lifecycle: schedule, start or terminate it.
+
+    Return the number of seconds after which to requeue the pod, or 0 if no requeue is needed.
+    """
     pod = cluster.store.get(key)
     if pod is None or finished(pod):
         return 0

@@ -85,7 +85,10 @@ def _with_availability(obj: Json) -> Json:
 
 
 def replicaset(cluster: Cluster, key: Key, startup: float) -> float:
-    """Reconcile a ReplicaSet: create pods with random names, or delete the youngest, to match the desired number."""
+    """Reconcile a ReplicaSet by creating or deleting pods to match its replica count.
+
+    New pods get random names. On scale-down, the newest pods are deleted first.
+    """
     del startup
     owner = cluster.get(REPLICASET, key.namespace, key.name)
     pods = _alive(cluster, owner)

@@ -1,4 +1,8 @@
-"""Shared code for database and cache failovers: their steps, the risks that users can accept, and AWS events."""
+"""Shared code for database and cache failovers.
+
+This module defines the base class for failovers, the risks that can be listed in the ``accept`` parameter, and the type
+that represents an AWS event.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +77,7 @@ class Failover(ABC):
     def not_yet(detail: str, *, is_untouched: bool) -> Evidence:
         """Build the result for a failover that is still pending, meaning that the primary has not changed yet.
 
-        ``is_untouched`` is True if nothing else about the database or cache has changed since ``prepare`` either.
+        ``is_untouched`` is True if the database or cache shows no sign that a failover has started since ``prepare``.
         """
         return Evidence(holds=False, detail=detail, facts={UNTOUCHED: is_untouched}, under_way=True)
 

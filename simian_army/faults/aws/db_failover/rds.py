@@ -1,4 +1,4 @@
-"""Fail over a Multi-AZ instance, or an RDS, DocumentDB or Neptune cluster (all three share one API)."""
+"""Use the RDS API to fail over a Multi-AZ DB instance or an RDS, DocumentDB or Neptune cluster."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class _RdsFailover(Failover):
         return self.pending_risks(waiting, self._maintenance(obj))
 
     def _maintenance(self, obj: Json) -> Iterator[str]:
-        """Yield the pending changes that AWS will apply automatically, skipping optional updates without a date."""
+        """Yield the pending changes that AWS will apply automatically, skipping unscheduled optional updates."""
         for each in (obj, *obj["Instances"]):
             yield from (f"a change to {name}" for name in each.get("PendingModifiedValues") or ())
         arns = {self.target.id, *(each.get("DBInstanceArn") for each in obj["Instances"])}

@@ -31,7 +31,9 @@ _NO_PARAMS: Json = {"to": None, "shard": None}
 
 
 def plan_failovers(port: AwsPort, others: Sequence[Target], now: datetime) -> dict[str, Json]:
-    """Check each database and cache that FIS may select. Return the state of each database, keyed by ``TYPE:NAME``.
+    """Check that it is safe to fail over each database and cache that FIS may select.
+
+    Return the state of each database, keyed by ``TYPE:NAME``.
 
     Raises:
         Refused: ``db-failover`` would refuse one of them, or there are too many.

@@ -21,7 +21,7 @@ from simian_army.platforms.aws.fis.template import Template, TemplateTarget
 MOST_CANDIDATES = 200
 """The maximum number of resources that an FIS experiment may choose from.
 
-A hash of each resource is stored in the fault's mark, which must fit in ten AWS tags.
+The fault's record (its mark) includes a hash of each resource, and must fit in ten AWS tags.
 """
 
 FAILOVER = "simian-army/chaos.db-failover"
@@ -31,7 +31,10 @@ _RUNNING_FILTER = '{"path": "State.Name", "values": ["running"]}'
 
 
 def of_template(template: Template, scope: str) -> Iterator[str]:
-    """Yield problems with the template itself. If there are any, the template's blast radius cannot be determined."""
+    """Yield problems with the FIS experiment template itself.
+
+    If there are any, the experiment's blast radius cannot be determined.
+    """
     if template.experiment_options.account_targeting != "single-account":
         yield "the safety checks do not support multi-account experiments: create a template in each account"
     if not template.alarms:

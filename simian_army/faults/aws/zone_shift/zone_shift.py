@@ -138,7 +138,7 @@ class ZoneShift(Value):
         return {"zone": zone.id}
 
     def warnings(self, fault: Fault) -> Sequence[str]:
-        """Return a warning that names the zone to be avoided, and explains how the shift will affect the target."""
+        """Return a warning that explains how shifting away from the chosen zone will affect the target."""
         target, region = fault.target, self.port.region(fault.target)
         (zone,) = read_zones(region, [_zone(fault)])
         members = read_members(region, target, expect_free(self.port, fault))
@@ -271,7 +271,9 @@ def _zone(fault: Fault) -> str:
 
 
 def _expect_consent_for_pods(target: Target, cluster: Json, accepted: Sequence[str]) -> None:
-    """Refuse a zonal shift of an EKS cluster without explicit consent: it affects even pods that have not opted in.
+    """Require an explicit cluster-wide opt-in for a zonal shift of an EKS cluster.
+
+    This is needed because the shift also affects pods that have not opted in.
 
     The cluster must have the ``CLUSTER_OPT_IN`` tag, and must be listed in the ``all_pods_of`` parameter
     (``accepted``).

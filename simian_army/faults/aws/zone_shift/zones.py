@@ -1,4 +1,7 @@
-"""Choose the zone to shift away from. The target must tolerate losing that zone, and no other shift may conflict."""
+"""Choose the Availability Zone to shift traffic away from.
+
+The target must be able to tolerate losing that zone, and there must be no conflicting zonal shift.
+"""
 
 from __future__ import annotations
 
@@ -74,7 +77,7 @@ class ZoneChoice(Value):
         return zone
 
     def next_in_turn(self, last_left: Mapping[str, float]) -> Zone:
-        """Choose the zone that was shifted least recently, from among those that the target can afford to lose.
+        """Choose the least recently shifted zone whose loss the target can tolerate.
 
         ``last_left`` maps each zone ID to the time of the last shift away from that zone.
 

@@ -66,7 +66,10 @@ class KubernetesFault:
 
 
 class MomentaryFault(KubernetesFault):
-    """Base class of one-time faults, such as deleting a pod. They leave no mark and need no revert."""
+    """Base class of one-time faults, such as deleting a pod.
+
+    These faults need no revert, so they do not add a fault annotation (mark) to their target.
+    """
 
     reversible = False
     without_agent = "nothing to revert, because the fault is a one-time action"

@@ -1,4 +1,4 @@
-"""Evict pods from their node, and track which of them have left."""
+"""Evict pods from a node, and track the progress of the evictions."""
 
 from __future__ import annotations
 

@@ -150,7 +150,7 @@ class SettingFault(FieldFault):
     degrades = True
 
     def affects_daemonset_pod(self, fault: Fault, other: Target) -> bool:
-        """Return True: DaemonSet pods read the setting like any other pod."""
+        """Return True, because DaemonSet pods are affected by a configuration change like any other pod."""
         del fault, other
         return True
 
@@ -158,7 +158,8 @@ class SettingFault(FieldFault):
 def change_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldChange) -> None:
     """Change the field and mark the target in one write.
 
-    The field keeps its owners, so that the next Helm release or server-side apply does not hit a conflict.
+    The field's ownership in ``managedFields`` is preserved, so that the next Helm release or server-side apply does not
+    hit a conflict.
 
     Raises:
         Refused: the target is gone or has another fault, or the server stored a different value than was sent (that
@@ -178,7 +179,7 @@ def change_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldCh
 
 
 def observe_field(port: KubernetesPort, fault: Fault, change: FieldChange) -> tuple[Evidence, dict[str, Any]]:
-    """Check that the target still has the injected value, and the label or annotation that records the fault.
+    """Check that the target still has both the injected value and the fault's marker label or annotation.
 
     Return ``(result, Kubernetes object)``. The object is an empty dictionary if the target was deleted.
     """

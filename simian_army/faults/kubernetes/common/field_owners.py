@@ -185,7 +185,7 @@ def _has_field(fields: Any, path: Path) -> bool:
 
 
 def _remove_field(fields: dict[str, Any], path: Path) -> None:
-    """Remove a field, and its parents if they hold nothing else."""
+    """Remove a field, along with any parent fields that are left empty."""
     key, rest = f"f:{path[0]}", path[1:]
     if rest:
         _remove_field(fields[key], rest)

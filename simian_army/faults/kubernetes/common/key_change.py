@@ -70,7 +70,7 @@ class KeyFault(SettingFault):
 
 
 def expect_mutable(fault: Fault, obj: Json) -> None:
-    """Check that the API server lets a ConfigMap or Secret be changed.
+    """Check that a ConfigMap or Secret is mutable.
 
     Raises:
         Refused: it is immutable.

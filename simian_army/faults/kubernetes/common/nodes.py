@@ -118,7 +118,7 @@ Without them, a node that has had no pods for ten minutes is considered unneeded
 
 
 _ADDED = "simian-army/keeps-node"
-"""A fault adds annotations to stop autoscalers from removing a node, and lists their names in this annotation.
+"""The annotation that lists which scale-down protection annotations a fault has added to a node.
 
 With this list, a revert can clean up the node even if the fault's main annotation (its mark) has been deleted.
 Watchdogs from earlier releases also need the list.
@@ -164,8 +164,8 @@ def keep_node(node: Json, undo: Json) -> list[Json]:
 def release_node(node: Json, undo: Json) -> UndoPatch:
     """Return the patch that lets autoscalers remove the node again, by deleting the annotations that the fault added.
 
-    If we cannot tell whether the fault added an annotation, we keep it. The patch's ``summary`` is then a note about
-    this, to append to the message for the user. Otherwise ``summary`` is empty.
+    Annotations of unknown origin are left in place, and the patch's ``summary`` lists them in a note to append to the
+    user-facing message. If there are none, ``summary`` is empty.
     """
     present = _annotations(node)
     enabled = [name for name in _KEEP_NODE if present.get(name) == "true"]

@@ -50,7 +50,7 @@ def read_pod(port: KubernetesPort, fault: Fault) -> dict[str, Any]:
     """Return the current state of the target pod.
 
     Raises:
-        Refused: it is gone or being deleted.
+        Refused: the pod no longer exists or is being deleted.
     """
     pod = port.get(fault.target)
     if pod is None or is_terminating(pod):

@@ -32,7 +32,9 @@ def pods_of_workload(workload: Target) -> Selector:
 
 
 def pods_using(setting: Target) -> Selector:
-    """Select every pod that mounts a ConfigMap or Secret, takes variables from it, or pulls images with it.
+    """Return a selector for the pods that use the given ConfigMap or Secret.
+
+    A pod matches if it uses the object in a volume, for environment variables, or as an image pull secret.
 
     Pods that read it through the API cannot be detected.
     """

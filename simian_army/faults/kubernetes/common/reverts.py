@@ -1,4 +1,4 @@
-"""Undo a fault on its target and remove its mark, in one write."""
+"""Revert a fault and remove the fault's mark from the target in a single write."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ NOT_MARKED = (
     "nothing to undo: this run's annotation is not on the target (the fault was already reverted or never injected, "
     "or the annotation was overwritten)"
 )
-"""The message of a revert that finds nothing to do, such as a retry after an interrupted revert."""
+"""The message shown when there is nothing to undo, for example when an interrupted revert is retried."""
 
 
 class UndoPatch(Value):
@@ -47,8 +47,8 @@ It must work even if the object has lost the label and annotation that mark the 
 def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo) -> Evidence:
     """Undo the fault and remove its ``mark`` in a single write, then read the target back to verify the result.
 
-    The target counts as marked if it still has either the mark's label or its annotation. If both are gone, only
-    changes that are certainly ours are undone: see ``unmarked_evidence``.
+    The target counts as marked if it still has either the mark's label or its annotation. If both are gone, a change is
+    undone only if nothing but a fault could have made it: see ``unmarked_evidence``.
     """
     summary = ""
     for _ in range(TRIES + 1):  # the extra round verifies the previous write
@@ -115,8 +115,8 @@ def names_us(value: object) -> bool:
 def altered_error(fault: Fault, field: str, reverted: Evidence) -> SimianError:
     """Return the error to raise when the server, or a mutating webhook, altered the value that we sent.
 
-    A later revert would mistake that value for another writer's change and keep it, so the caller reverts the fault
-    immediately and passes the result as ``reverted``.
+    A later revert would mistake the altered value for another writer's change and leave it in place. The caller must
+    therefore revert the fault immediately, and pass the result as ``reverted``.
     """
     problem = (
         f"{fault.target}: the API server did not store the requested value for {field}, possibly because an admission "

@@ -24,8 +24,8 @@ _START, _END = "\ud800", "\ud801"
 def revert_lines(before: str, after: str, current: str) -> str | None:
     """Undo one change in the text ``current``, keeping all other edits.
 
-    The change to undo is the diff between ``before`` and ``after``. The result equals ``current`` if no part of the
-    change remains. It is None if a remaining part of the change cannot be separated from the other edits.
+    The change to undo is the diff between ``before`` and ``after``. Return ``current`` unchanged if it no longer
+    contains any of that diff. Return None if undoing the change conflicts with the other edits.
     """
     original, injected, text = _lines(before), _lines(after), _join(_lines(current))
     edits: list[tuple[int, int, str]] = []
@@ -49,7 +49,10 @@ def revert_lines(before: str, after: str, current: str) -> str | None:
 
 
 def has_original_lines(before: str, after: str, current: str) -> bool:
-    """Return True if ``current`` contains all the original lines that the change (``before`` to ``after``) removed."""
+    """Return True if every line that the fault removed is present again in ``current``.
+
+    ``before`` is the original text, and ``after`` is the text that the fault wrote.
+    """
     removed = _count(before) - _count(after)
     missing = _count(before) - _count(current)
     return current == before or (shares_lines(before, current) and not removed.keys() & missing.keys())

@@ -89,7 +89,10 @@ class ProxyFault(KubernetesFault):
         yield from toxic_warnings(fault)
 
     def helper_spec(self, service: Json, proxies: Json) -> dict[str, Any]:
-        """Return the spec of the helper Service; ``proxies`` is the selector of the proxy pods."""
+        """Return the spec of the helper Service that owns the proxy pods.
+
+        ``proxies`` is their label selector.
+        """
         raise NotImplementedError
 
     def plan(self, fault: Fault, mark: Mark, service: Json, helper: Json) -> ProxyPodPlan:
@@ -160,7 +163,7 @@ class ProxyFault(KubernetesFault):
         return Evidence(holds=True, detail=f"{state}; {describe_end(reports)}")
 
     def _describe(self, fault: Fault, change: FieldChange) -> str:
-        """Describe the field's state after the revert."""
+        """Describe the result of the revert, including whether the Service's changed field was restored."""
         service = self.port.get(fault.target)
         if service is None:
             return "the Service no longer exists"

@@ -90,7 +90,7 @@ def policy_problems(policies: Sequence[Json], traffic: Traffic) -> Iterator[str]
 
 
 def outside_policy_problems(policies: Sequence[Json], namespace: str, port: int) -> Iterator[str]:
-    """Describe the NetworkPolicies that would block traffic to an external host once the fault proxies it."""
+    """Describe the NetworkPolicies that would stop clients from reaching an external host via the proxy pods."""
     traffic = Traffic(namespace, {}, port)
     on_proxies = [
         policy for policy in policies if "Ingress" in policy_types(policy) and policy_selects(policy, MANAGED)

@@ -23,7 +23,7 @@ _WORDS: Mapping[str, Callable[[Mapping[str, Any]], str]] = {
     "slicer": lambda of: f"packets of {of['average_size']} bytes",
     "limit_data": lambda of: f"a disconnect after {of['bytes']} bytes",
 }
-"""The description of the requested effect, by toxic type."""
+"""Maps each toxic type to a function that describes the toxic's effect, given its attributes."""
 
 _FEW = 5
 """The number of probe requests to wait for before reporting an inconclusive measurement.
@@ -173,11 +173,12 @@ _HIDDEN: Mapping[str, str] = {
 """Maps each toxic type whose effect the probe may miss to a message that explains why."""
 
 _SURE = 15
-"""How much evidence the probe needs before it reports that a toxic (a toxiproxy effect) is not working.
+"""How many responses a toxic (a toxiproxy effect) should have affected before it can be reported as not working.
 
-If a toxic affects only some connections, a few requests can all miss it by chance. The expected number of affected
-responses must therefore reach this value, which takes 30 responses if half of the connections are affected. The chance
-of overlooking a working toxic is then 1 in 200,000 for a delay, and 1 in 1,000 for jitter.
+If a toxic affects only some connections, a few requests can all miss it by chance. The probe therefore waits until the
+expected number of affected responses reaches this value. For example, it needs 30 responses if the toxic affects half
+of the connections. The chance of overlooking a working toxic is then 1 in 200,000 for a delay, and 1 in 1,000 for
+jitter.
 """
 
 

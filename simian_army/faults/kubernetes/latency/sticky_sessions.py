@@ -65,7 +65,7 @@ _HASHES = (
     "spec.trafficPolicy.portLevelSettings[].loadBalancer.consistentHash",
     "spec.subsets[].trafficPolicy.loadBalancer.consistentHash",
 )
-"""The policy fields that choose a pod by hashing part of the request."""
+"""The traffic policy fields that configure consistent-hash load balancing."""
 
 
 class Route(Value):
@@ -90,7 +90,7 @@ class Route(Value):
 
 
 def routes_to(service: Json, resource: Resource, objects: Sequence[Json]) -> Iterator[Route]:
-    """Yield the objects that refer to the Service."""
+    """Yield a ``Route`` for each routing object, such as an Ingress, that references the Service."""
     for obj in objects:
         paths = [path for field in resource.services for path in paths_to(obj, field) if _is_for(path[-1], service)]
         if paths:
@@ -144,7 +144,7 @@ def default_cookies(routes: Sequence[Route]) -> Iterator[str]:
 def sticky_policies(
     service: Json, routes: Sequence[Route], resource: Resource, policies: Sequence[Json]
 ) -> Iterator[str]:
-    """Yield a reason to refuse the fault for each policy that uses consistent hashing for the Service's traffic."""
+    """For each policy that applies consistent hashing to the Service, yield a reason to refuse the fault."""
     for policy in policies:
         is_for = _has_host(policy, service) if resource.kind == "DestinationRule" else _is_attached(policy, routes)
         if is_for and any(any(paths_to(policy, field)) for field in _HASHES):

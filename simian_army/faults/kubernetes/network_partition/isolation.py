@@ -170,6 +170,6 @@ def _find(port: KubernetesCreatePort, wanted: Mapping[str, frozenset[str]]) -> I
 
 
 def _nodes(daemon_set: Json) -> tuple[int, int]:
-    """Return a DaemonSet's ready and desired node counts."""
+    """Return a DaemonSet's ready and desired pod counts (one pod per node)."""
     status = daemon_set.get("status") or {}
     return int(status.get("numberReady") or 0), int(status.get("desiredNumberScheduled") or 0)

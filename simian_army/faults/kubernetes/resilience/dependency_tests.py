@@ -24,7 +24,10 @@ LONGEST_LIVENESS_WINDOW = 180.0
 SLOW = 1.0
 
 RATE = 5
-"""Test requests per second. They are sent one at a time, so that hung requests do not tie up all server workers."""
+"""The number of test requests to send per second.
+
+Requests are sent one at a time, so that hung requests do not tie up all of the server's workers.
+"""
 
 
 class Stage(NamedTuple):
@@ -191,7 +194,7 @@ def _explain_restart(pod: RunningPod, before: Mapping[str, int], after: str, *, 
 
 
 def _liveness_window(pod: RunningPod) -> float:
-    """Return the maximum time, in seconds from now, that a failing liveness probe takes to restart its container."""
+    """Return the maximum number of seconds until a container restarts if its liveness probe starts failing now."""
 
     def seconds(probe: dict[str, int]) -> float:
         period, timeout = probe.get("periodSeconds", 10), probe.get("timeoutSeconds", 1)

@@ -93,8 +93,8 @@ def _keys(selector: Json | None) -> Iterator[str]:
 def _policy_needs(port: KubernetesResiliencePort, namespace: str, original: Labels) -> Callable[[str, Labels], str]:
     """Return a function that checks whether a network policy relies on one of the pod's labels.
 
-    The function takes a label key, and the labels that the pod would have without it. It returns the reason why the
-    label must stay, or an empty string if the label can be removed.
+    The returned function takes the key of the label to remove and the pod's remaining labels. It returns the reason why
+    the label must stay, or an empty string if the label can be removed.
     """
     policies = port.list_namespace("networkpolicy", namespace)
     others = {**port.list_each(PLUGIN_POLICIES, namespace), **port.list_each(CLUSTER_POLICIES, "")}

@@ -65,7 +65,7 @@ class KilledWhileStarting(NotTested):
 
 
 def weakness(weakness_id: WeaknessId, evidence: str) -> Weakness:
-    """Create a ``Weakness`` with this evidence and the standard advice for fixing it."""
+    """Create a ``Weakness`` with the given evidence and the standard remediation advice."""
     return Weakness(weakness_id, evidence, ADVICE[weakness_id])
 
 

@@ -99,7 +99,7 @@ def startup_probe(template: Json, name: str) -> TemplateChange | None:
 
 
 def tcp_liveness_probe(template: Json, name: str, serving_port: int) -> TemplateChange | None:
-    """Replace a container's liveness check with one that only opens a connection, and keep its timing."""
+    """Replace a container's liveness probe with a TCP probe that has the same timing settings."""
     container = _container(template, name)
     probe = container.get("livenessProbe")
     if not probe:

@@ -29,7 +29,10 @@ This usually takes a second, but can take as long as the kubelet's sync period.
 """
 
 SILENCE = 30.0
-"""A test is aborted if the pod cannot be read, or its running sidecar logs nothing, for this many seconds."""
+"""How many seconds to wait for an update from the test pod before aborting the test.
+
+This applies when the pod cannot be read, or when its sidecar is running but logs nothing.
+"""
 
 
 class NotTested(SimianError):
@@ -275,7 +278,7 @@ class RunningPod(Struct):
                 self.ready = self._no_later_than(condition.get("lastTransitionTime"))
 
     def _no_later_than(self, timestamp: str | None) -> float:
-        """Return an upper bound for the time of a pod status change that was just observed.
+        """Return the latest time at which a newly observed change in the pod's status could have happened.
 
         Kubernetes truncates ``timestamp`` to whole seconds, so the change may have happened up to a second later.
         """

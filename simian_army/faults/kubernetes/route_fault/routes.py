@@ -49,7 +49,7 @@ class Routes(Value):
 
     @classmethod
     def to_json(cls, wanted: RequestFault) -> Json:
-        """Serialize a fault in this resource's format."""
+        """Return the JSON that configures the fault in this kind of custom resource, such as a VirtualService."""
         raise NotImplementedError
 
     def fault_fields(self) -> Sequence[RouteField]:
@@ -78,7 +78,7 @@ class Routes(Value):
 
 
 def read_services(port: KubernetesNearPort, fault: Fault, names: Collection[str]) -> list[Json]:
-    """Return the Services with these names in the namespace of the target.
+    """Return the named Services from the target's namespace.
 
     Raises:
         Refused: a Service does not exist, has an active fault, or has no selector.

@@ -103,7 +103,10 @@ def _service_name(fault: Fault, host: str) -> str:
 
 
 def _expect_waypoints(fault: Fault, services: Sequence[Json]) -> None:
-    """Refuse a Service in ambient mode that has no waypoint proxy, because only waypoints apply a VirtualService."""
+    """Refuse the fault if a Service uses Istio's ambient mode but has no waypoint proxy.
+
+    Without a waypoint, Istio ignores the VirtualService.
+    """
     namespace = next((level.labels or {} for level in fault.target.levels if level.kind == "Namespace"), {})
     modes = {pod.labels.get(MODE, namespace.get(MODE)) for pod in fault.others} or {namespace.get(MODE)}
     if "ambient" not in modes:

@@ -1,4 +1,4 @@
-"""Back up a Secret's original value during ``secret-fault``. The value is stored only in a second Secret."""
+"""Back up a Secret's original value during ``secret-fault``, in a separate Secret and nowhere else."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def backup_name(target: Target, mark: Mark) -> str:
 
 
 def digest(target: Target, key: str, value: str) -> str:
-    """Return a digest that identifies a value.
+    """Return a hash of one of a Secret's values.
 
     To protect short values from brute force, the hash is deliberately slow, with a different salt for each entry.
     """

@@ -217,7 +217,7 @@ def _fit_to_type(fault: Fault, secret: Json, after: str | None) -> str | None:
     """Return the new value in the form that the API server requires for this type of Secret.
 
     Raises:
-        Refused: the server would reject the change in any form.
+        Refused: this type of Secret does not allow the change.
     """
     kind, key = secret.get("type", "Opaque"), fault.params["key"]
     if kind == "kubernetes.io/ssh-auth" and key == "ssh-privatekey" and not after:

@@ -32,8 +32,8 @@ CHOSEN_BY, CARRIES, LOST_IN_STOP, UNFIT, IS_DATABASE = "chosenBy", "carries", "l
 - ``CHOSEN_BY``: the names of the entries in the template's ``targets`` section that may select the resource.
 - ``CARRIES``: the IDs of the resources that run on it, such as a subnet's instances.
 - ``LOST_IN_STOP``: what an instance would lose permanently if it were stopped.
-- ``UNFIT``: the reason why no experiment may touch it.
-- ``IS_DATABASE``: whether it is a database, a cache or one of their network interfaces.
+- ``UNFIT``: why the resource is unsafe for any experiment to affect.
+- ``IS_DATABASE``: whether the resource is a database or cache, or a network interface that belongs to one.
 """
 
 IS_TERMINATED = "isTerminated"
@@ -60,7 +60,10 @@ ON_EXPERIMENTS = ("simian-army/fleet", "simian-army/run", "simian-army/deadline"
 """The keys of the tags that identify an experiment started by Simian Army."""
 
 OPT_IN_TAGS = ("simian-army/chaos", "simian-army/chaos.fis")
-"""The tags that opt a resource in to FIS experiments. A template that selects resources by tag must require one."""
+"""The tags that opt a resource in to FIS experiments.
+
+A template that selects resources by tag must filter on one of these tags, with the value ``enabled``.
+"""
 
 DATABASE_READS = (
     "elasticache:DescribeCacheClusters",

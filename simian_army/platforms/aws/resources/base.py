@@ -47,7 +47,10 @@ class Resources(ABC):
 
     @abstractmethod
     def get(self, region_client: RegionClient, arn: str) -> Obj | None:
-        """Describe the resource with this ARN, with ``Tags`` as a mapping. Return None if it does not exist."""
+        """Fetch a resource's description from AWS by ARN, or return None if the resource does not exist.
+
+        The ``Tags`` field of the result is converted to a mapping.
+        """
 
     @abstractmethod
     def target(self, region_client: RegionClient, obj: Obj) -> Target:
