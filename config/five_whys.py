@@ -12,7 +12,7 @@ from simian_army.core.errors import ConfigError, Mistake
 from simian_army.core.printed_commands import simian
 
 LEVELS = 5
-"""The maximum number of causes in an analysis."""
+"""The maximum number of causes in a "five whys" root cause analysis."""
 
 HOW_TO_WRITE = "run `simian analyse RUN --template` to print a template"
 Text = Annotated[str, AfterValidator(str.strip), Field(min_length=1, max_length=2000)]

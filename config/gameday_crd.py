@@ -41,7 +41,7 @@ TEAM_VERBS = {
 
 
 def definition() -> dict[str, Any]:
-    """Return the CustomResourceDefinition."""
+    """Return the CustomResourceDefinition for GameDay resources."""
     # with this default, GitOps tools do not consider an object healthy before an agent has seen it
     status = {**_schema(Status), "default": {"observedGeneration": Status().observed_generation}}
     schema = {

@@ -28,7 +28,7 @@ Name = Annotated[str, Field(min_length=1, max_length=63)]
 
 
 class ObjectStep(Section):
-    """One run of a monkey."""
+    """One step of a GameDay resource. Each step runs a monkey once."""
 
     name: str = Field(
         default="", max_length=200, description="Name of the step, as shown in the status and the report."

@@ -224,7 +224,7 @@ def _without(values: dict[str, Any], error: ConfigError) -> dict[str, Any]:
 
 
 def _part_of(path: str) -> str:
-    """Return the top-level list item or section that contains this key, such as ``monkeys[0]`` or ``safety``."""
+    """Return the top-level section or list item, such as ``safety`` or ``monkeys[0]``, that contains ``path``."""
     where = _TOP_LEVEL_KEY.match(path)
     return where[0] if where else ""
 

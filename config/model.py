@@ -271,7 +271,11 @@ def _evaluate(section: type[Section], hint: str) -> Any:
 
 
 def checks_of(section: type[Section], key: str, *, before: bool) -> list[SectionValidator]:
-    """Return the validators of the attribute named ``key``, or those of the whole section if ``key`` is empty."""
+    """Return the validators for the attribute ``key``, or for the whole section if ``key`` is empty.
+
+    If ``before`` is True, return the validators that run before type conversion. Otherwise, return those that run after
+    it.
+    """
     return [check for check in _all_checks(section) if key in check.keys and check.before is before]
 
 

@@ -77,7 +77,11 @@ def _parse_days(value: object) -> object:
 
 
 class EachGroup(Section):
-    """How often each workload or other group is targeted. ``mean`` and ``min`` must use the same unit."""
+    """How often each group, such as a workload, is targeted.
+
+    ``mean`` and ``min`` are the mean and minimum time between faults. Both must use the same unit: days or working
+    days.
+    """
 
     mean: Annotated[WholeDays, BeforeValidator(_parse_days)] = Field(
         description="Mean time between faults for each group (such as a workload), in days or working days."

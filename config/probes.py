@@ -137,7 +137,11 @@ S = TypeVar("S", bound="ProbeSection")
 
 
 class ProbeSection(Section):
-    """One probe. Set exactly one of prometheus, alertmanager, cloudwatch, http and node_pressure, plus its options."""
+    """The settings for one probe.
+
+    Set exactly one probe type (prometheus, alertmanager, cloudwatch, http or node_pressure) and the options for that
+    type.
+    """
 
     KEYS: ClassVar[Mapping[str, frozenset[str]]] = KEYS
     FOR_ALL: ClassVar[frozenset[str]] = frozenset({"timeout", "monkeys", "held"})

@@ -102,7 +102,10 @@ def _example(field: FieldInfo) -> str:
 
 
 def _unknown_keys(values: Mapping[str, Any], fields: Collection[FieldInfo]) -> dict[str, tuple[str, str]]:
-    """Return ``{unknown key: (intended key, suggestion)}``. The intended key is a guess, and may be empty."""
+    """Map each unknown key to the key that the user probably meant, and a hint for the error message.
+
+    The guessed key is an empty string if there is no good match.
+    """
     known = {key for field in fields for key in field.keys}
     return {key: _meant(key, fields) for key in values if key not in known}
 

@@ -53,7 +53,10 @@ class LabelledPace(Value):
 
     @property
     def mode(self) -> Mode:
-        """The kill mode from the labels, converted to our `mode` setting, such as ``"all"`` or ``{"fixed": 2}``."""
+        """The kill mode from the workload's kube-monkey labels, converted to our `mode` setting.
+
+        Examples are ``"all"`` and ``{"fixed": 2}``.
+        """
         return "all" if self.kill_mode == KILL_ALL else {self.kill_mode: self.number}
 
 

@@ -15,8 +15,8 @@ from simian_army.monkeys.random_draw import shuffled
 class ResilienceMonkey:
     """Test how each opted-in workload starts, stops and handles failing dependencies.
 
-    Each run starts as many tests as ``resilience.concurrent`` allows: new revisions first, then the least recently
-    tested workloads.
+    Each run starts as many tests as ``resilience.concurrent`` allows. Workloads with an untested revision go first,
+    followed by those that were tested least recently.
 
     Args:
         only: the tests to run: `startup`, `shutdown` or `dependency`; all by default.

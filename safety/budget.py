@@ -102,8 +102,8 @@ class BudgetGuard(Value):
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
     """Suggest waiting for an active fault to end, or raising the limits that have been reached.
 
-    ``full`` lists those limits. Any that already have a suggested fix are ignored. If any remaining limit is
-    ``per_group`` or ``max_percent``, the only suggestion is to wait.
+    ``full`` lists those limits. Any that come with their own suggested fix are skipped. If the rest include a limit on
+    a single workload (``per_group`` or ``max_percent``), suggest only waiting.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -226,8 +226,9 @@ class BudgetCounter(Value):
     def _result(self, name: str, text: str, *, room: bool, fix: str = "", final: bool = False) -> Count:
         """Build the result of checking the limit ``name``, appending that name to the message ``text``.
 
-        ``room`` is True if the limit allows one more fault. ``fix`` is the advice to show if it does not; omit it if
-        the user can only wait for an active fault to end.
+        ``room`` is True if the limit allows one more fault. ``fix`` is the advice to show when the limit has been
+        reached. Omit ``fix`` if the only remedy is to wait for an active fault to end. ``final`` is True if the limit
+        also blocks every other target.
         """
         change = Fix("setting", fix, name) if fix and not room else None
         return Count(room, f"{text} ({self.whose}{name})", final, change, name, self._key(name))
@@ -437,8 +438,8 @@ def late_start(period: timedelta) -> timedelta:
 def in_group(scene: Scene, spent: Sequence[Attempt]) -> list[Attempt]:
     """Return the earlier faults in ``spent`` that count against the target's group.
 
-    For a target without a group, return the faults on the target itself, on ``scene.peers``, and on any other ungrouped
-    target in the same scope (such as a namespace).
+    For a target without a group, return the faults on the target itself, on the monkey's other ungrouped targets
+    (``scene.peers``), and on any other ungrouped target in the same scope (such as a namespace).
     """
     target = scene.fault.target
     if _has_group(target):

@@ -129,7 +129,7 @@ class MyselfGuard(Value):
     def differs(self, target: Target, now: datetime) -> bool:
         """Return True if the target is part of Simian Army, and so must be checked individually.
 
-        Ordinary pods or instances in the same group can share one verdict from this guard.
+        Targets that are not part of Simian Army can share one verdict from this guard if they are in the same group.
         """
         del now
         try:
@@ -180,7 +180,8 @@ class MyselfGuard(Value):
 def _node_names(target: Target) -> tuple[str, ...]:
     """Return the Kubernetes node names that may refer to the target.
 
-    These are a node's own name, or an EC2 instance's name and host name. Other targets have none.
+    For a node, this is its name. For an EC2 instance, these are its name and host name. For any other target, the
+    result is empty.
     """
     if target.kind == "instance":
         return target.name, str(target.facts.get("host", ""))

@@ -9,11 +9,12 @@ workload or namespace. ``<use>`` is the kind of monkey, such as ``chaos``, and `
 - If the level has neither kind of label, other tools' labels are checked, provided that the configuration accepts them.
   Some of those labels apply only to workloads.
 
-A fault kind with ``own_opt_in`` is allowed only by ``simian-army/<use>.<fault>``; the other labels can only deny it.
+Some fault kinds set ``own_opt_in`` to require their own opt-in label, ``simian-army/<use>.<fault>``. Other labels can
+deny such a fault, but cannot allow it.
 
-``simian-army/opt-out`` denies the fault at any level. So does a level that cannot be read, since it might carry that
-label. A Simian Army label that is misspelled (``simian-army/optOut``) or written as an annotation may be an attempt to
-forbid faults, so it can deny a fault but never allow one.
+A ``simian-army/opt-out`` label at any level denies the fault. The fault is also denied if a level's labels cannot be
+read, since they might include an opt-out. A Simian Army label that is misspelled (``simian-army/optOut``) or written as
+an annotation may be an attempt to forbid faults, so it can deny a fault but never allow one.
 """
 
 from __future__ import annotations

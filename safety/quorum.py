@@ -90,7 +90,8 @@ class SparedMembers(Value):
 def _is_first(target: Target, first: int) -> bool:
     """Return whether the target is the first pod of its StatefulSet, whose ordinals start at ``first``.
 
-    Users can edit the ``pod-index`` label, so the pod's name is checked as well. Either match is enough.
+    The pod counts as the first if either its name or its ``pod-index`` label has that ordinal. The label alone is
+    unreliable, because users can edit it.
     """
     owner = next((level for level in target.levels if level.kind == STATEFUL), None)
     if target.kind != "pod" or owner is None:
@@ -318,7 +319,7 @@ def goes(other: Target) -> bool:
 
 
 def _worst_case(most: int, count: MemberCount) -> MemberCount:
-    """Return a copy of ``count`` in which the fault stops no more than ``most`` pods or instances.
+    """Return a copy of ``count``, with the number of pods or instances to be stopped capped at ``most``.
 
     We cannot know which ones the fault will stop, so we assume the worst case: it stops those that are ready and not
     already affected by another fault.

@@ -33,8 +33,8 @@ class StuckGuard(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Deny the fault if an earlier fault of the same kind, or in the same group, is stuck (cannot be reverted).
 
-        The denial suggests a command that force-closes the first such fault. Once the number of stuck faults reaches
-        ``most``, every fault is denied and the monkey does not try another target.
+        The denial suggests a command that marks the first of these stuck faults as ended without reverting it. Once the
+        number of stuck faults reaches ``most``, every fault is denied and the monkey does not try another target.
         """
         stuck = [attempt for attempt in scene.recent if attempt.open and attempt.phase is Phase.STUCK]
         if not stuck:

@@ -20,7 +20,7 @@ LISTED = 10
 """The maximum number of pods listed in a denial message. The rest appear as a count."""
 
 TEMPLATE = "PodTemplate"
-"""A workload's pod labels are stored in ``Target.levels``, in the entry with this ``kind``."""
+"""The ``kind`` of the ``Target.levels`` entry that holds a workload's pod labels."""
 
 CHOOSE_ANOTHER = Fix("other", "choose another target: a fault on this one could make the API server reject all writes")
 UNREADABLE = Fix("other", "make sure that the agent can look up the Services behind webhooks and aggregated APIs")
@@ -33,7 +33,8 @@ class WebhooksGuard(Value):
     labels of its pods. An object that creates no pods, such as a ConfigMap, is assumed to affect every pod in its
     namespace.
 
-    ``port`` looks up the Services behind webhooks and API services. If ``port`` is None, all faults are allowed.
+    ``port`` is the interface for looking up the Services behind webhooks and aggregated APIs. If ``port`` is None, all
+    faults are allowed.
     """
 
     name: ClassVar[str] = "webhooks"

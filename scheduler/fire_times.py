@@ -62,7 +62,7 @@ class IntervalSchedule(Value):
     less than half a period remains before midnight.
 
     If ``period`` is one or more days, the monkey runs at midnight. If the ``between`` window excludes midnight, the
-    monkey runs when the window opens instead. Days are counted from ``FIRST_DAY``, which is a Monday.
+    monkey runs when the window opens instead. Multi-day periods are counted from ``FIRST_DAY``, which is a Monday.
     """
 
     period: timedelta

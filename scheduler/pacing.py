@@ -2,8 +2,8 @@
 
 A *fire* is a scheduled run of a monkey. A *pace* is an average rate, such as one fault every 5 working days.
 
-The choice is pseudorandom, derived from the seed, the monkey, the day and the group. Every process therefore reaches
-the same decision without storing any state.
+Whether a group of targets (such as a workload) is due for a fault is decided pseudorandomly, from the seed, the monkey,
+the day and the group. Every process therefore reaches the same decision without storing any state.
 """
 
 from __future__ import annotations

@@ -134,7 +134,9 @@ def _no_holidays(_: date) -> bool:
 
 
 class WorkingWeek(Value):
-    """The working days in ``zone``: the days in ``weekdays`` (0 is Monday) that are not holidays.
+    """A calendar of working days in the time zone ``zone``.
+
+    A day is a working day if it is listed in ``weekdays`` (0 is Monday) and is not a holiday.
 
     Every method except ``may_be_working_day`` and ``look_back`` raises CalendarError if the holidays are unknown.
     """
@@ -148,7 +150,7 @@ class WorkingWeek(Value):
         return day.weekday() in self.weekdays and not self.is_holiday(day)
 
     def may_be_working_day(self, day: date) -> bool:
-        """Like ``is_working_day``, but fall back to the weekday alone if the holidays are unknown."""
+        """Return whether ``day`` is a working day, ignoring holidays if the holiday calendar is unavailable."""
         try:
             return self.is_working_day(day)
         except CalendarError:
@@ -158,8 +160,8 @@ class WorkingWeek(Value):
         """Return when the next fault is allowed, given a fault at ``start`` and a minimum ``gap`` between faults.
 
         If the gap is in working days and ``start`` is on a day off, counting begins at the start of the next working
-        day. If a clock change repeats the resulting local time, the later occurrence is used. Return None if no later
-        working day is found.
+        day. If the resulting local time occurs twice because daylight saving time ends, the second occurrence is used.
+        Return None if no later working day is found.
         """
         if isinstance(gap, timedelta):
             return start + gap

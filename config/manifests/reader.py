@@ -20,7 +20,10 @@ from simian_army.platforms.kubernetes.api_schema import LIST, FieldMistake, find
 ENDINGS = (".yaml", ".yml", ".json")
 STDIN = "-"
 LARGEST = 32 << 20
-"""The maximum file size in bytes. The C parser needs a few seconds for a file this large."""
+"""The maximum size of a manifest file, in bytes.
+
+PyYAML's C parser takes a few seconds to read a file this large.
+"""
 
 TEMPLATE_HINT = (
     "this looks like a template: render it first, for example with `helm template CHART | simian conform -f -`"

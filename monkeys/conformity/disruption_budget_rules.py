@@ -32,7 +32,11 @@ def check_budget(target: Target) -> Problem | None:
 
 
 def check_drain(target: Target) -> Problem | None:
-    """Report PodDisruptionBudgets that select the same pods, or allow no eviction even if all pods are healthy."""
+    """Report PodDisruptionBudgets that would block a node drain.
+
+    A drain is blocked if several budgets select the same pods, or if a budget allows no evictions even when all pods
+    are healthy.
+    """
     budgets = budget_status_of(target.facts) or []
     if len(budgets) > 1:
         return _several_budgets(target, budgets)

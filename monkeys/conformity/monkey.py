@@ -117,8 +117,9 @@ class ConformityMonkey:
     def optional_kinds(self, platform: str, affected: Collection[str]) -> tuple[str, ...]:
         """Return the kinds of object that must be fetched from ``platform`` to check the enabled optional rules.
 
-        ``affected`` lists the kinds of target that the fleet injects faults into. An optional rule is enabled if its
-        ``for_kind`` is in that list, or if the user selected the rule by name.
+        ``affected`` lists the kinds of target that the fleet injects faults into. Each optional rule is tied to one
+        kind of target (``Rule.for_kind``). The rule is enabled if ``affected`` includes that kind, or if the user
+        selected the rule by name.
         """
         rules = [rule for rule in self.rules if rule.platform == platform and rule.for_kind]
         used = [rule for rule in rules if self._are_named or rule.for_kind in affected]

@@ -178,8 +178,8 @@ class HaltReader(Struct):
 def _wanted_scopes(state: SourceState, platform: str, scopes: Collection[str]) -> frozenset[str]:
     """Return the namespaces to check for halts when reading this source.
 
-    For a source that halts the whole fleet, such as the halt file, always return ``FLEET``. For any other source,
-    return ``scopes``, or an empty set if the source belongs to a different platform.
+    A fleet-wide source, such as the halt file, has no namespaces, so return the placeholder ``FLEET``. Otherwise,
+    return the namespaces in ``scopes`` if the source belongs to ``platform``, and an empty set if it does not.
     """
     if not state.source.platform:
         return FLEET

@@ -48,8 +48,8 @@ class SteadyState(Value):
     def __call__(self, targets: Sequence[Target]) -> list[Answer]:
         """Run the probes and return their results.
 
-        A target-specific probe, such as one with placeholders, returns a result for each distinct check that the
-        targets need. Any other probe returns a single result.
+        A probe that depends on the target, such as one with placeholders in its URL, returns one result per target.
+        Targets that produce the same request share a result. Any other probe returns a single result.
         """
         checks, at = self._checks(targets), round(self.clock.now().timestamp(), 1)
         requests = [check for _, check in checks.values() if isinstance(check, ProbeRequest)]

@@ -58,8 +58,8 @@ class BlackoutWindow(Value):
     Args:
         weekdays: the days of the week, where 0 is Monday; empty means all.
         dates: date ranges, at least one of which must contain the day; empty means all dates.
-        days: sets of local days, such as public holidays, all of which must contain the day.
-        calendars: calendars, all of which must cover the moment.
+        days: sets of dates, such as public holidays; the local date must be in every set.
+        calendars: blackout calendars; each must have a blackout at the time being checked.
         zone: the window's time zone, which overrides the one that callers pass.
         monkeys: the monkeys that the window applies to; empty means all.
     """

@@ -57,7 +57,7 @@ class CalendarEvents(Value):
         """Parse an iCalendar file, and expand the recurring events in the month of ``now`` to detect errors early.
 
         Raises:
-            ValueError: the file is not valid iCalendar, or contains something that could be misinterpreted.
+            ValueError: the file is not valid iCalendar, or has unsupported content or too many events.
         """
         try:
             calendar = icalendar.Calendar.from_ical(_without_blanks_at_ends(decode(text)))
@@ -233,7 +233,7 @@ def _check_end(event: Any) -> None:
 
 
 def _check_rule(rule: Any, start: date) -> None:
-    """Reject a recurrence rule that is malformed or can never match, such as one for every 30 February.
+    """Reject a recurrence rule that is malformed or can never match, such as "yearly on 30 February".
 
     The search for such a rule's next occurrence might never end.
     """

@@ -205,7 +205,7 @@ class Fetch(Struct):
 
     @property
     def blocks_others_for(self) -> float:
-        """How many seconds after ``started`` the next fetch may begin."""
+        """The minimum delay, in seconds, between the start of this fetch and the start of the next one."""
         if not self.done.is_set():
             return HUNG_AFTER
         return RETRY_DELAY if self.error else 0.0

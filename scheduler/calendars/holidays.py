@@ -106,7 +106,7 @@ PUBLIC = ("public",)
 class PublicHolidays(Value):
     """The holidays of a country (given as an ISO code) or one of its subdivisions, from the ``holidays`` library.
 
-    ``categories`` uses that library's category names.
+    ``categories`` lists the types of holiday to include, using the library's names, such as ``public``.
     """
 
     country: str

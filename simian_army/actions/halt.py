@@ -93,7 +93,7 @@ class Resumed(Value):
 
     @property
     def is_still_halted(self) -> bool:
-        """True if the whole fleet is still halted, or may be."""
+        """True if a fleet-wide halt remains, or if a fleet-wide halt source (such as the halt file) is unreadable."""
         return bool(unreadable(self.left)) or any(map(_fleet_halts, self.left))
 
 

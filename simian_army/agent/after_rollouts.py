@@ -146,9 +146,10 @@ class AfterRollouts(Struct):
         self._awaited = {awaited.run.id: awaited for awaited in found if awaited.run.entry in self.schedules}
 
     def _run_if_due(self, awaited: AwaitedRun, revision: Revision | None) -> None:
-        """Start a pending post-rollout run if the workload has been stable for long enough (the schedule's ``rest``).
+        """Start a pending post-rollout run if the workload has been stable for long enough.
 
-        If the schedule has a ``between`` window, the current time must also be within it.
+        The required duration is the schedule's ``rest`` setting. If the schedule has a ``between`` window, the
+        current time must also be within it.
         """
         run, uid, clock = awaited.run, awaited.workload.id, self._context.clock
         if revision is None:

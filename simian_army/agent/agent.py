@@ -86,7 +86,7 @@ class Agent(Struct):
     - ``make_trigger``: creates the scheduler, which calls ``fire``, ``skip`` and ``failed``.
     - ``make_approval_watcher``: creates the task that injects pending faults once they are approved.
     - ``entry_for_step``: returns the monkey for a game day step, given the step's JSON from a request.
-    - ``settings``: the settings that a CLI command must share with this agent in order to request a run.
+    - ``settings``: the settings that must match between the CLI and this agent before the CLI can request a run.
     - ``search_ahead``: prefetches the candidate targets for upcoming runs.
     - ``audience``: the recipients of notifications.
     - ``why_stopping``: the reason to record for the faults that are reverted at shutdown.

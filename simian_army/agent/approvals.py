@@ -41,8 +41,8 @@ It is also used if an approved fault can no longer be injected.
 class ApprovalWatcher(Struct):
     """Injects pending faults once they are approved, and denies those that are not approved in time.
 
-    ``only`` limits the watcher to one run; an empty string means all runs. ``readers`` maps each platform's name to its
-    approval reader.
+    ``only`` limits the watcher to one run; an empty string means all runs. ``readers`` maps each platform's name to the
+    client that reads approval annotations on that platform.
     """
 
     engine: Engine

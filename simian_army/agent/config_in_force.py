@@ -127,7 +127,7 @@ class Leader(Value):
 
     @property
     def name(self) -> str:
-        """The leader's identity (its ``actor``) and process id."""
+        """The leader's display name, such as ``user@host (pid 123)``."""
         return f"{self.holder.get('actor') or 'another process'} (pid {self.holder.get('pid') or 'unknown'})"
 
 

@@ -51,7 +51,8 @@ def progress_of(kind: str, workload: Json) -> Progress:
 def argo_progress(status: Json) -> Progress:
     """Return the progress of an Argo Rollout.
 
-    ``unfinished`` is always empty, so that a deliberate pause between steps is not mistaken for a stalled rollout.
+    The result never reports the rollout as incomplete (its ``unfinished`` field is empty), so that a deliberate pause
+    between steps is not mistaken for a stalled rollout.
     """
     total, updated, ready = (status.get(field) or 0 for field in _COUNTS)
     # A blue-green Rollout counts only the ready pods behind its active Service.

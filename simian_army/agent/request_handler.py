@@ -1,4 +1,6 @@
-"""Read the requests that CLI commands send to the leader, and revert or force-close faults when asked.
+"""Read the requests that CLI commands send to the leader, and revert or force-close faults on request.
+
+Force-closing records a fault as ended without reverting it.
 
 A request is a ledger event written by a command, and the response is an event that refers to the request's row. The
 leader is either an agent or a standalone command such as `simian once`. Only an agent accepts requests to start a run.

@@ -79,7 +79,7 @@ class Revision(Value):
     These fields apply only to an Argo Rollout:
 
     - ``stable``: the previous release, until the new one is promoted.
-    - ``step``: a string that changes with each step, or ``ABORTED``.
+    - ``step``: an opaque identifier for the current rollout step, or ``ABORTED`` if the rollout was aborted.
     - ``template_from``: the Deployment that its ``workloadRef`` names, as ``NAMESPACE/NAME``.
     """
 
@@ -190,7 +190,7 @@ class RevisionReader(Struct):
         return {uid: releases for uid, (_, releases) in found.items()}
 
     def _revision(self, workload: Target, kept: Sequence[Release]) -> Revision | None:
-        """Return the revision of a workload; None if its controller has not given it one yet."""
+        """Return the workload's revision, or None if the controller has not assigned one yet."""
         # Drop the facts, because the result stays in memory until the next listing.
         facts, small = workload.facts, replace(workload, facts={})
         status = facts["status"] or {}

@@ -62,7 +62,9 @@ class SearchAhead(Struct):
             self._begun[name, at] = BegunSearch(now, result)
 
     def found(self, name: str, at: datetime) -> FoundCandidates | None:
-        """Return this run's candidates. Wait for a search in progress, because a new one would take longer.
+        """Return the candidate targets that were prefetched for the run of monkey ``name`` at time ``at``.
+
+        If the search is still in progress, wait for it, because starting a new one would take longer.
 
         Return None if no search was started, or if the search failed or its result has expired. The run must then do
         its own search.

@@ -22,7 +22,7 @@ from simian_army.scheduler.trigger import Callbacks, MonkeyTrigger
 
 
 def build_agent(app: App) -> Agent:
-    """Return an agent that runs this application."""
+    """Build an agent from the components in ``app``."""
     app.kinds.load_all()
     loaded, monkeys, workloads = app.context.loaded, app.monkeys, revision_reader(app)
     announces = any(entry.announce for entry in app.entries.values())

@@ -60,7 +60,8 @@ def open_steady_states(
 ) -> Iterator[SteadyStates]:
     """Set up the steady-state probes from a game day file, and yield a function that creates each step's monitor.
 
-    If ``connected`` is not given and a probe needs a platform, this function connects to the platforms.
+    ``connected`` provides existing platform connections. If it is omitted, new connections are opened only if a probe
+    needs them.
 
     Raises:
         ConfigError: the file is invalid, or names a platform that is not configured.

@@ -100,9 +100,9 @@ def _load_monkey(
 def selectors_of(
     section: schema.MonkeyEntry, fleet: Sequence[schema.MonkeyEntry]
 ) -> tuple[tuple[Selector, ...], tuple[str, ...]]:
-    """Return the selectors that find a monkey's targets, and the target kinds that a run may skip.
+    """Return the selectors that find a monkey's targets, and the monkey's optional target kinds.
 
-    If one of those kinds cannot be listed, the run continues without it.
+    If targets of an optional kind cannot be listed, the run continues without them.
 
     Raises:
         PluginError: the monkey or one of its faults is not installed.

@@ -328,7 +328,7 @@ def _configuration_text(event: AuditEvent) -> str:
 
 
 def _end_text(event: AuditEvent) -> str:
-    """Describe how a fault ended without a revert."""
+    """Describe the end of a fault that was not reverted, such as one that was force-closed."""
     data = EndData.of(event)
     return f"force-closed: {data.reason}" if data.is_forced else f"the fault has ended: {data.detail}"
 

@@ -40,7 +40,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
     "Inject faults": {
         "test": "Find a workload's weaknesses and try fixes, using an extra pod.",
         "run": "Run the agent, which injects faults on schedule.",
-        "once": "Run one monkey immediately.",
+        "once": "Run a monkey once, immediately.",
         "gameday": "Run the steps of a game day file in order.",
         "day": "Pause, continue, stop or watch a running game day.",
     },
@@ -103,7 +103,10 @@ class Command(TyperCommand):
                 parameter.metavar = parameter.metavar or (parameter.name or "").upper()
 
     def collect_usage_pieces(self, ctx: Any) -> list[str]:
-        """Return the parts of the usage line that follow the command name, without typer's braces."""
+        """Return the parts of the usage line that follow the command name.
+
+        The curly braces that Typer puts around arguments are removed.
+        """
         return [piece.strip("{}") for piece in super().collect_usage_pieces(ctx)]
 
 

@@ -193,7 +193,11 @@ def _place(finding: Finding) -> dict[str, object]:
 
 
 def _print(found: Findings, again: str) -> None:
-    """Print the findings as text. ``again`` holds the ``-f`` options to repeat in suggested commands."""
+    """Print the findings as text.
+
+    ``again`` holds the ``-f FILE`` options that the user passed. They are appended to the suggested command, so that it
+    checks the same manifests.
+    """
     findings = sorted(found.findings, key=lambda finding: SEVERITIES.index(finding.severity))
     names = {_title(finding) for finding in findings}
     if len(names) <= FEW:

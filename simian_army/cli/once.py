@@ -70,7 +70,7 @@ def once(
 
     The command waits until all faults are reverted, and Ctrl-C reverts them immediately. If an agent is running, the
     agent injects the faults instead. In that case, Ctrl-C only ends this command; `simian revert` reverts the faults.
-    A dry run changes nothing, and always uses this configuration, even if an agent is running.
+    A dry run changes nothing, and always uses the local configuration file, even if an agent is running.
     """
     only = _value("--target", target)
     if namespace and not only:

@@ -176,8 +176,8 @@ def _print(upcoming: UpcomingRuns) -> None:
 def _print_monkey(upcoming: UpcomingRuns, monkey: str, explained: dict[str, str]) -> None:
     """Print one monkey's upcoming runs, with an explanation for any ineligible targets.
 
-    ``explained`` maps the explanations printed so far to their monkeys. If this monkey's explanation is the same as an
-    earlier one, the output refers to the earlier monkey instead of repeating it.
+    ``explained`` maps each explanation already printed to the name of the monkey it was printed for. If this monkey's
+    explanation is the same as an earlier one, the output refers to the earlier monkey instead of repeating it.
     """
     runs = upcoming.of(monkey)
     length = span(upcoming.until - upcoming.start)

@@ -67,7 +67,7 @@ def status(*, config: ConfigFiles = DEFAULT_CONFIGS, as_json: AsJson = False) ->
 def _status(file: Path, *, as_json: bool, brief: bool) -> FleetResult:
     """Print the status of one fleet, and return a one-line summary.
 
-    If ``brief`` is True, no text is printed, but ``as_json`` still prints JSON.
+    ``brief`` suppresses the text output, but not the JSON output that ``as_json`` enables.
     """
     loaded = read_config_for_reading(file)
     with open_context(loaded) as context:
@@ -263,7 +263,10 @@ def _summary(faults: Sequence[KnownFault], watchdog: WatchdogState, *, is_remote
     if is_remote:
         return f"at least {count}" if faults else "unknown (cannot read the agent's ledger)"
     if watchdog.error:
-        return f"{count} in the ledger; the watchdog's records cannot be read: {watchdog.error}"
+        return (
+            f"{count} in the ledger; the total is unknown, because the watchdog's records cannot be read: "
+            f"{watchdog.error}"
+        )
     return count if faults else f"{count}, according to the ledger and the watchdog's records"
 
 

@@ -207,8 +207,8 @@ class _Printer(Value):
     def print_weaknesses(self, target: Target, *, has_answers: bool) -> None:
         """Print the unresolved weaknesses that `simian test` found in the target.
 
-        With ``--json``, print nothing if ``has_answers`` is True, because the JSON that is printed for each monkey
-        already includes the weaknesses.
+        ``has_answers`` is True if the command also prints a result for at least one monkey. With ``--json``, those
+        results already include the weaknesses, so they are not printed again.
         """
         if self.as_json:
             if not has_answers and self.weaknesses:

@@ -30,7 +30,7 @@ The margin allows for delayed alerts, and for users who remember the time only r
 """
 
 AROUND = timedelta(days=1)
-"""How far before and after an incident the page looks for the workload's faults, to list them as context.
+"""The console lists a workload's faults as context if they occurred within this time of an incident.
 
 No fault has a planned duration longer than this.
 """
@@ -176,8 +176,8 @@ def read_faults(
 ) -> list[PastFault]:
     """Read the history of the faults that are relevant to the user's search.
 
-    ``intents`` holds the initial event of each fault to consider. A fault is relevant if it affected the targets in
-    ``asked``, or if it may have been active at ``moment``.
+    ``intents`` holds the initial event of each fault to consider. A fault is relevant if it affected the targets that
+    the user looked up (``asked``), or if it may have been active at the time of the incident (``moment``).
     """
     late = _late_runs(ledger)
     wanted = [each for each in intents if asked.way_of(each) or each.run in late or _was_planned_for(each, moment)]
@@ -209,7 +209,11 @@ def _end_of(fault: FaultRecord, *, by_watchdog: bool) -> datetime | None:
 
 
 def has_lasting_harm(fault: FaultRecord) -> bool:
-    """Return whether the fault was force-closed, or caused a failure from which no recovery has been observed."""
+    """Return whether the fault may have caused lasting damage.
+
+    That is the case if an operator marked it as ended without reverting it (`simian revert --force`), or if it caused a
+    failure and no recovery has been observed.
+    """
     is_forced = fault.ending.is_forced
     has_recovered_later = bool(fault.later and EndData.of(fault.later).recovered is not None)
     return is_forced or bool(fault.harm or (fault.judged and is_bad_outcome(fault.judged) and not has_recovered_later))

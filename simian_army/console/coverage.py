@@ -47,7 +47,7 @@ class CoverageSource(Value):
         return cls(console, cache)
 
     def refresh(self) -> None:
-        """Start reading the coverage in the background if the cached table is out of date."""
+        """Reload the coverage table in the background if the cached copy is out of date."""
         self.cache.refresh(MAX_AGE, [self.console.context.ledger.last_seq(phase) for phase in RESULT_PHASES])
 
     def get(self) -> tuple[Coverage | None, str]:

@@ -154,7 +154,7 @@ def _with_halts(line: Answer, around: FleetState) -> Answer:
 def _harm_left(context: Context) -> Iterator[str]:
     """Yield a warning for each fault that has ended but may have caused lasting damage.
 
-    Faults from runs that have already been analysed are skipped.
+    A fault is skipped once a user has recorded a root cause analysis of its run with `simian analyse`.
     """
     for attempt in context.ledger.attempts(context.clock.now()):
         if attempt.stopped and not attempt.open:

@@ -160,8 +160,8 @@ def _revert(visit: Visit, run: str, halt: int = 0) -> _Left:
 def _result_of(revert: Callable[[], _Left]) -> _Left:
     """Call ``revert`` and return its result.
 
-    If it raises a ``SimianError``, return a result with the message in ``doubts`` instead. That way, one failure does
-    not hide the results of other reverts that the same button press started.
+    If ``revert`` raises a ``SimianError``, catch it and put the error message in the result's ``doubts`` list. That
+    way, one failure does not hide the results of other reverts that the same button press started.
     """
     try:
         return revert()

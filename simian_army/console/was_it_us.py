@@ -59,8 +59,8 @@ Only one search runs at a time, because listing all targets uses a lot of memory
 class Prospect(Value):
     """The targets that match a name, and whether each monkey could inject a fault into them now.
 
-    If nothing matches, ``asked`` is None and ``unknown_name`` holds the message to show. ``error`` explains why the
-    search may be incomplete, for example because the platform could not be queried.
+    ``asked`` holds the matching targets. If there are none, it is None and ``unknown_name`` holds the message to show.
+    ``error`` explains why the search may be incomplete, for example because the platform could not be queried.
     """
 
     asked: Asked | None

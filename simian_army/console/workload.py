@@ -32,7 +32,10 @@ from simian_army.results.resilience import patch_command
 from simian_army.results.runs import result_of
 
 LONGEST_ANSWER = 300
-"""The maximum length of one field of the analysis form. All fields together must fit into one request body."""
+"""The maximum length of each field in the form where a user records why a run failed.
+
+All fields together must fit into one request body.
+"""
 
 CACHED_PLOTS = 32
 

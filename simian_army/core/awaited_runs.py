@@ -17,7 +17,10 @@ from simian_army.core.reasons import Code
 from simian_army.core.values import Value, replace
 
 RULE = "after-rollout"
-"""When a rollout triggers a run, the pending run is recorded in the ledger as a FOUND event with this ``rule``."""
+"""The rule name that identifies pending runs triggered by a rollout.
+
+Each pending run is recorded in the ledger as a FOUND event whose ``rule`` field has this value.
+"""
 
 LONGEST_WAIT = timedelta(days=7)
 """How long a run that was triggered by a rollout may wait to start before it is dropped."""

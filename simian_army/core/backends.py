@@ -68,7 +68,10 @@ class Ledger(Protocol):
     def query(
         self, *, run: str = "", entry: str = "", phase: str = "", since: datetime | None = None, after: int = 0
     ) -> Iterable[AuditEvent]:
-        """Return the events that match all given filters, oldest first. ``after`` is a sequence number."""
+        """Return the events that match all given filters, oldest first.
+
+        Only events with a sequence number greater than ``after`` are returned.
+        """
         ...
 
     def outcomes(self, entry: str, *, after: int, to: int | None = None) -> Sequence[AuditEvent]:
@@ -273,6 +276,6 @@ class Spool(Protocol):
     def drop(self, size: int) -> None:
         """Delete the events that ``read`` returned, keeping any that were added later.
 
-        ``size`` is the size that ``read`` returned with the events.
+        ``size`` is the total size of the events to delete, as reported by ``read``.
         """
         ...

@@ -157,8 +157,8 @@ class Attempt(RenamedValue):
     - ``target``, ``name``: the target's id and display name. ``places``: its node, zone and region at the time.
     - ``groups``: the workloads, besides the target's own, that are expected to recover from the fault.
     - ``since``: when the fault became STUCK; None if it is not stuck.
-    - ``stopped``: the block on the target's group, if any. A failed run blocks new faults on the group until a user
-      runs `simian analyse`.
+    - ``stopped``: set if this fault caused a failure that still blocks new faults on the target's group. The block
+      lasts until a user runs `simian analyse`.
     - ``cluster``: the uid of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
     """
 

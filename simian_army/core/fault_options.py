@@ -69,7 +69,8 @@ class FaultOptions(Value):
       an empty string. It is called first with a target from a listing, and again once ``Fault.others`` is set.
     - ``only_removes_pods``: True if the fault makes pods unavailable only by evicting or deleting them, so the run
       fails if a remaining pod crashes. By default, the pods that the fault makes unavailable are expected to restart.
-    - ``degrades``: True if the groups in the blast radius must recover even though they stay available.
+    - ``degrades``: True if the fault impairs the workloads in its blast radius without making them unavailable. Their
+      recovery is still checked.
     - ``affects_daemonset_pod``: a method that returns whether the fault also affects a given DaemonSet pod in its blast
       radius. Default: no.
     - ``unsuitable_because``: a method that returns why the fault does not apply to a target, judging by the target's

@@ -48,14 +48,15 @@ class GuardOptions(Value):
     What `simian plan` and `simian why` assume about later runs:
 
     - ``same_later``: the verdict for a target will not change, so the guard is called only once.
-    - ``temporary``: a denial expires on its own, as a blackout does. Unless it also sets ``same_later``, the guard may
-      rely only on the target data that a list request returns.
+    - ``temporary``: a denial expires on its own, as a blackout does. Forecasts do not fetch a target's full details for
+      such a guard, unless ``same_later`` is also set. The guard sees only the data from listing the targets.
 
     For ``early`` guards, which may be called for thousands of targets:
 
     - ``differs``: a method that returns True if a target must be checked individually, because the verdict may depend
       on its id, name, age or ``Target.facts``. Targets for which it returns False share one verdict if they have the
-      same workload and labels. Set ``differs`` to None if no target needs an individual check. Default: always True.
+      same workload and labels. Set ``differs`` to None if no target needs an individual check. By default, every target
+      is checked individually.
     - ``changes``: a method that returns the first time after ``now`` at which a target's verdict may change, or None
       if it never will. By default, the verdict may change at any time.
 

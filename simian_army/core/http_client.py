@@ -96,7 +96,9 @@ class HttpClient:
         timeout: float,
         limit: int,
     ) -> HttpResponse:
-        """Send one request for ``target``, a path with its query. ``timeout`` is in seconds, ``limit`` in bytes.
+        """Send one request to ``target``, which is a URL path with an optional query string.
+
+        ``timeout`` is in seconds. ``limit`` is the maximum size of the response body, in bytes.
 
         Raises:
             HttpError: no complete response arrived within the limits.

@@ -173,7 +173,7 @@ than the target.
 """
 
 MARKED_OBJECTS = "bearers"
-"""The key in a fault's undo data that lists the objects it annotates in addition to its target.
+"""The undo data key that lists the objects that a fault annotates in addition to its target.
 
 Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
 """
@@ -182,7 +182,8 @@ Existing objects are listed by uid. Objects that the fault creates are listed as
 def undo_of_marked_objects(target: Target, *objects: str) -> dict[str, Any]:
     """Return the undo data for a fault that annotates objects other than its target.
 
-    The data lists the target and those ``objects``, so that a mark found on any of them can be traced to the target.
+    The data lists the target and those ``objects``, so that the fault's annotation on any of them can be traced back to
+    the target.
     """
     names = {"platform": target.platform, "kind": target.kind, "id": target.id, "name": target.name}
     return {SIGNED_FOR: {**names, "scope": target.scope, "group": target.group}, MARKED_OBJECTS: list(objects)}

@@ -346,7 +346,7 @@ platform detected that the steady state was violated.
 """
 
 STEPS = "platform_steps"
-"""The key in ``Evidence.facts`` for the timeline of the platform's actions during a fault, reported on revert.
+"""The key in ``Evidence.facts`` under which a revert lists what the platform did during the fault.
 
 Each item has ``at`` (ISO time) and ``text``. The ledger stores the list under the same key, and reports show it.
 """

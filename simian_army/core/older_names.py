@@ -3,8 +3,9 @@
 All code that accepts an older name looks it up here. Help, messages and docs do not show these names, except for the
 table that `make docs` writes to docs/getting-started/migrating.md.
 
-Stored data (ledger rows, marks, records) keeps the old names, while JSON output has both old and current names. For
-`--json`, the current names come from ``EVENT_JSON`` in this module and ``EVENT_DATA`` in payloads.py.
+Stored data (ledger rows, fault annotations and tags, and watchdog records) keeps the old names, while JSON output has
+both old and current names. For `--json`, the current names come from ``EVENT_JSON`` in this module and ``EVENT_DATA``
+in payloads.py.
 
 To rename something, rename it in the code and add a row here. Any further steps depend on what you rename:
 
@@ -165,7 +166,10 @@ def with_older_names(port: str) -> Callable[[T], T]:
 
 
 def with_older_fields(data: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a copy of a JSON output object, with each renamed field repeated at the end under its old name."""
+    """Return a copy of a JSON output object in which each renamed field also appears under its old name.
+
+    The old names come last.
+    """
     return {**data, **{older: data[today] for older, today in JSON.items() if today in data}}
 
 

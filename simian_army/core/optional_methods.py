@@ -64,7 +64,7 @@ class HasOptionalKinds(Protocol):
 
 @runtime_checkable
 class Surveys(Protocol):
-    """A platform that can batch the health reads of many groups."""
+    """A platform that can fetch the health of many groups in one batch."""
 
     def survey(self, targets: Sequence[Target], *, floors: bool = True) -> Mapping[str, Health]:
         """Return the health of the targets' groups, keyed by group. If ``floors`` is True, include their minimum sizes.
@@ -124,8 +124,8 @@ def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
     """Return any extra kinds of resource that a read-only monkey needs to inspect.
 
-    ``affected`` lists the kinds that the fleet injects faults into. Some of the monkey's checks apply only to those
-    kinds.
+    ``affected`` lists the kinds that the fleet injects faults into. The result depends on that list, because some
+    checks run only for the kinds in it.
     """
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 

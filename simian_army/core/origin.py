@@ -1,6 +1,7 @@
 """Check that a process is connected to a fault's origin: the cluster in which the fault was injected.
 
-In any other cluster, a revert would find neither the target nor our mark, and so would appear to have succeeded.
+In any other cluster, a revert would find neither the target nor the fault's annotation, and so would appear to have
+succeeded.
 
 Only Kubernetes needs this check. On AWS and toxiproxy, a target's id includes its location (the account and region,
 or the server), so those platforms detect a wrong connection themselves and raise ``WrongPlace``.

@@ -11,10 +11,10 @@ _WILDCARDS = frozenset("*?[")
 
 
 class Scopes(Value):
-    """A filter for scopes, such as namespaces. It consists of pattern lists, and a name must pass all of them.
+    """A filter that allows a scope, such as a namespace, only if every pattern list allows its name.
 
-    To pass a list, the name must match one of the patterns and not be excluded by a ``!pattern``. If the list has only
-    exclusions, a name passes unless it is excluded.
+    A list allows a name that matches one of the list's patterns and is not excluded by a ``!pattern``. A list with only
+    exclusions allows all other names.
     """
 
     lists: tuple[tuple[str, ...], ...]

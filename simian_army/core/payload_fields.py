@@ -210,8 +210,8 @@ def values(key: str, kind: Any, default: T) -> T:
 def coded(key: str, subject: str = "", *, optional: bool = False) -> Reason:
     """Declare a field that holds a ``Reason``: a message and its machine-readable code.
 
-    Ledger rows from earlier releases have no code, so it is inferred from the message. ``subject`` selects the patterns
-    used to infer it (see ``derive_reason``).
+    Ledger rows from earlier releases have no code, so it is inferred from the message. ``subject`` identifies the type
+    of message, which determines the patterns that ``derive_reason`` tries.
     """
     field = _Field(lambda payload: read_reason(payload.data, key, subject))
     field.write = lambda reason: reason_json(key, reason) if reason or not optional else NO_KEYS

@@ -97,7 +97,7 @@ class AnyData(EventData):
     error: str = text("error")
 
     def for_log(self) -> dict[str, Any]:
-        """Return the fields to include in a log line, under their stored names."""
+        """Return the fields to include in a log line, using the same keys as the ledger."""
         return {key: self.data.get(key) for key in _LOGGED}
 
 
@@ -151,7 +151,7 @@ class WarningRow(SelectedRow):
 
 
 class DeniedRow(SelectedRow):
-    """A denied fault. For each guard that denied it, ``changes`` describes what the user could do to allow it.
+    """A denied fault. ``changes`` holds the suggested fix for each guard's denial.
 
     Events written by early releases have no ``group``.
     """
@@ -518,8 +518,7 @@ class OutcomeData(EventData):
 
     - ``recovered``: the recovery time of the target's group, in seconds; None if unknown. ``limit``: the recovery time
       limit, in seconds.
-    - ``group_seconds``: the recovery time of each of the groups the fault affected. ``unrecovered``: the groups that
-      missed the limit.
+    - ``group_seconds``: each affected group's recovery time. ``unrecovered``: the groups that missed the limit.
     - ``result``: the result to report (see simian_army/results). Set only if it cannot be derived from ``outcome``.
     - ``cluster_uid``: the Kubernetes cluster in which the fault was injected.
     - ``case``, ``response``: for a failed rollout, its details and the action taken.
@@ -553,8 +552,8 @@ OUTCOME_KEYS, REACHED_KEY = ("group", "kind", "outcome", "result", "cluster", "l
 class ResilienceData(EventData):
     """The payload of the events that a resilience test writes, such as the TESTED event with its results.
 
-    Before the tests start, ``report`` lists the planned tests (in the INTENDED event, or SKIPPED for a dry run). While
-    they run, OBSERVED events carry the results so far in ``report``, and the next step in ``detail``.
+    In the INTENDED event, or the SKIPPED event of a dry run, ``report`` lists the planned tests. While the tests run,
+    OBSERVED events carry the results so far in ``report``, and the next step in ``detail``.
     """
 
     fault: str = text("kind")
@@ -776,7 +775,10 @@ class PlannedStep(Payload):
 
 
 class DayStartData(GameDayData):
-    """The payload for the start of a game day, or its resumption if ``is_resumed`` is set. See ``GameDayProgress``."""
+    """The payload of the event that is recorded when a game day starts or resumes.
+
+    ``is_resumed`` is True if the game day is resuming. See ``GameDayProgress``.
+    """
 
     name: str = text("name")
     file: str = text("file")

@@ -111,9 +111,10 @@ class PodEvent(Value, omit_defaults=True):
 class PodReport(Value, omit_defaults=True):
     """A summary of what happened to the pods between a fault's injection and its outcome.
 
-    - ``events``: in chronological order. ``omitted`` counts the less important events that were left out.
+    - ``events``: the pod events, oldest first. ``omitted`` counts the less important events that were left out.
     - ``lowest_ready``: the lowest number of ready pods of each affected workload.
-    - ``callers``: the watched workloads that call the affected ones. ``gaps``: what was not measured, and why.
+    - ``callers``: the monitored workloads that are clients of the affected workloads.
+    - ``gaps``: messages that explain any missing measurements.
     """
 
     events: tuple[PodEvent, ...] = ()

@@ -170,7 +170,7 @@ def kubectl(template: str, *values: CommandValue) -> str:
 def without_context(command: str) -> str:
     """Remove ``--context`` from a kubectl command that will be shown in an annotation, an Event or a status.
 
-    The user who reads it there may have a different context name for the cluster. Commands for the embedded demo
+    The reader's kubeconfig may use a different context name for the same cluster. Commands for the embedded demo
     cluster keep the option, so that they fail instead of running against a real cluster.
     """
     context = current_destination().context

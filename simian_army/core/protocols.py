@@ -277,7 +277,7 @@ class ConfiguredMonkey(Value, dict=True):
     - ``approval``: how long a selected fault waits for approval; None if no approval is needed.
     - ``announce``: how long before a scheduled run the target owners are notified; None if they are not.
     - ``announced``: if set, the run may inject only these faults, which were announced to the target owners.
-    - ``pace``: how often each group is targeted; None if the monkey selects among all targets.
+    - ``pace``: how often each group of targets receives a fault; None if the entry does not set ``each_group``.
     - ``begun``: a target search that is already running. The ``search`` method waits for its result.
     - ``optional``: target kinds that a search may skip if they cannot be read.
     - ``only_in``: the only namespace that the faults may harm; empty if there is no such limit.

@@ -110,7 +110,7 @@ def read_reason(data: Mapping[str, Any], key: str, subject: str = "") -> Reason:
 
     Events from older versions of Simian Army have no reason code, so the code is inferred from the text.
 
-    ``subject`` is passed to ``derive_reason``, and defaults to ``key``.
+    ``subject`` selects the text patterns that ``derive_reason`` uses to infer the code. It defaults to ``key``.
     """
     text = str(data.get(key) or "")
     if not text:

@@ -353,7 +353,8 @@ def workloads_in(data: Json) -> tuple[ObjectReference, ...]:
 OWNER = "simian-army/owner"
 """The label (on AWS, the tag) that names a target's owner.
 
-It can be set on the target, its pod template, its workload or its namespace. The nearest one wins.
+The label can be set on the target, its pod template, its workload or its namespace. If several of them have it, the
+most specific one takes precedence.
 """
 
 OWNERS = "owners"

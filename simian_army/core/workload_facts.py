@@ -94,7 +94,7 @@ class BudgetStatus(Value, rename="camel"):
 class Limits(Value):
     """The limits that the quorum guard uses to decide how many of a workload's pods must stay ready.
 
-    - ``must_stay``: the number that ``safety.quorum.keep`` requires.
+    - ``must_stay``: the minimum number of ready pods, according to the ``safety.quorum.keep`` setting.
     - ``floors``: PodDisruptionBudgets and autoscalers, each with the number of pods that may be disrupted (``room``).
     """
 

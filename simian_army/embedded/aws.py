@@ -112,7 +112,7 @@ class CloudServer(EmbeddedServer):
             self.additions[:] = [addition() for addition in ADDITIONS]
 
     def addition(self, kind: type[A]) -> A:
-        """Return the server's instance of this `Addition` class, so that a test can inspect or change its state."""
+        """Return the server's moto extension of type ``kind``, so that a test can inspect or change its state."""
         return next(each for each in self.additions if isinstance(each, kind))
 
 

@@ -61,7 +61,10 @@ def changes(target: Target, denied: Sequence[Verdict], commands: CommandBuilder)
 
 
 def never(target: Target, commands: CommandBuilder) -> str:
-    """Return the command or setting that permanently excludes the target and its group, if any, from faults."""
+    """Return the command or setting that permanently excludes the target from faults.
+
+    If the target belongs to a group, such as a Deployment, the whole group is excluded.
+    """
     if target.platform == "toxiproxy":
         return commands.proxy(target.name, allowed=False)
     return commands.label(target, _owner(target), OPT_OUT, "true")

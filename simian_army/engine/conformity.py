@@ -87,7 +87,8 @@ def _key(found: Finding) -> tuple[str, str, str]:
 def _for_all(name: str, platform: Platform, affected: Collection[str]) -> ConfiguredMonkey:
     """Return a default conformity monkey that checks the whole platform.
 
-    ``affected`` lists the kinds of resource that the configured monkeys target.
+    ``affected`` lists the resource kinds that the configured monkeys target. It determines which optional rules are
+    checked.
     """
     monkey = pick("monkey", CONFORMITY).create_monkey({}, name)
     optional = optional_kinds_of(monkey, name, affected)

@@ -28,8 +28,8 @@ BATCH = 500
 FIRST = 50
 """The maximum number of overdue faults that a run moves to the front of its queue.
 
-With ``due_after``, groups that have gone too long without a fault are tried first. If the guards keep denying those
-faults, the groups stay overdue. Without a limit, other groups might never get a turn.
+The ``due_after`` setting gives priority to groups that have gone too long without a fault. These groups stay overdue if
+the guards keep denying their faults. Without a limit, other groups might never get a turn.
 """
 
 
@@ -91,8 +91,8 @@ class DueAfter(Value):
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
         """Return the groups that are overdue for a fault. Only the groups of the ``candidates`` are checked.
 
-        ``due_after`` sets how long a group may go without a fault. Both the fleet's setting and the monkey's setting
-        apply. ``entry`` is the monkey's name.
+        The ``due_after`` setting limits how long a group may go without a fault. It can be set for the fleet and for
+        each monkey, and a group is overdue when it reaches either limit. ``entry`` is the monkey's name.
 
         Raises:
             LedgerError: the ledger cannot be read.
@@ -151,7 +151,9 @@ class OptInHistory(Struct):
         return {group: last.since for group, last in self._read().items() if last.since}
 
     def remember(self, candidates: Iterable[Target], event_factory: EventFactory, entry: str = "") -> None:
-        """Record the newly opted-in groups among these eligible targets. ``entry`` is the monkey's name.
+        """Record an opt-in for each candidate's group, unless the group is already recorded as opted in.
+
+        ``candidates`` are the targets that are eligible for a fault, and ``entry`` is the monkey's name.
 
         Raises:
             LedgerError: the ledger cannot be written.

@@ -167,7 +167,11 @@ class ConsentCheck(Struct):
     lock: threading.RLock
 
     def may_go_on(self, open_fault: OpenFault, objection: Callable[[HeldFault], Reason]) -> bool:
-        """Return whether the fault may continue. If it may not, set the fault's ``end_reason``."""
+        """Return whether an active fault may continue.
+
+        The ``objection`` callback returns a reason if the fault must end. That reason is stored in the fault's
+        ``end_reason``.
+        """
         if open_fault.end_reason:  # decided while this check waited for a thread
             return False
         reason = check_consent(open_fault, objection)

@@ -2,9 +2,9 @@
 
 Read this file first.
 
-The steps are find, screen, select, check, prepare, record, inject, observe and hold. They are implemented by the
-modules in this package. `find.py` covers the first two: it lists the targets and filters out the ineligible ones. The
-agent starts these two steps shortly before a run is due. `hold.py` waits in the background, then reverts the fault.
+The modules in this package implement the lifecycle's steps: find, screen, select, check, prepare, record, inject,
+observe and hold. `find.py` covers the first two: it lists the targets and filters out the ineligible ones. The agent
+starts these two steps shortly before a run is due. `hold.py` waits in the background, then reverts the fault.
 """
 
 from __future__ import annotations
@@ -98,9 +98,9 @@ class Engine(Value):
     ) -> Outcome:
         """Run one monkey once. ``at`` is the time for which the run was scheduled or requested.
 
-        ``request`` is the ledger row of the request, if the run was requested manually. ``only`` restricts the
-        selection to one target id or one group. ``on_warnings`` receives an allowed fault's warnings before the fault
-        is injected.
+        For a manual run, ``request`` is the request's row number in the ledger. ``only`` restricts the selection to one
+        target id or one group. If a fault passes the safety checks with warnings, ``on_warnings`` is called with them
+        before the injection.
 
         Raises:
             LedgerError: the ledger cannot be written; nothing more is injected.

@@ -442,7 +442,8 @@ class ResultWriter(Value):
 def _is_settled(health: Health) -> bool:
     """Return True if there is no need to wait for the group to recover.
 
-    We wait only if the group is known to be unhealthy, or if we expect a recovery but cannot confirm it.
+    We wait only if the group is known to be unhealthy, or if we expect a recovery but cannot confirm it because the
+    group's desired size is unknown (``is_uncounted``).
     """
     return health.whole is not False and not health.is_uncounted
 

@@ -46,7 +46,7 @@ CONSENT_EVERY = 2.0
 """Seconds between checks that an active fault is still allowed. An opt-out must end a fault within 5 s."""
 
 RECOVERY_EVERY = 1.0
-"""Seconds between checks of a group's recovery from a fault that cannot be reverted."""
+"""The interval, in seconds, between checks of whether a group has recovered from an irreversible fault."""
 
 SLOWER = 5
 """The check interval is multiplied by this factor for faults that take minutes, such as a database failover."""

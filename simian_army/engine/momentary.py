@@ -62,7 +62,7 @@ def _close(context: CheckContext, open_fault: OpenFault, group: Health, detail: 
 def _follow(
     context: CheckContext, open_fault: OpenFault, health: Callable[[Target], Health], write: Callable[..., None]
 ) -> FaultUpdate | None:
-    """Check on a slow, irreversible fault: has it taken effect, and has the workload recovered?
+    """Check whether a slow-acting, irreversible fault has taken effect and its workload has recovered.
 
     This checks once, without waiting. If the injection's outcome was unknown, an observed effect confirms that it
     succeeded.
@@ -102,7 +102,7 @@ def _follow(
 def _record_effect(context: CheckContext, open_fault: OpenFault, seen: Evidence, write: Callable[..., None]) -> None:
     """Record that the fault's effect was observed.
 
-    If it was not known whether the injection had succeeded, also record that it did.
+    If the result of the injection was unknown, also record that the injection succeeded.
     """
     held, fault = open_fault.held, open_fault.held.fault
     confirmed = "the injection succeeded: the fault's effect was observed"

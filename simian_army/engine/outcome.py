@@ -55,7 +55,10 @@ class CheckedFault(Value):
         return any(verdict.final for verdict in denials(self.verdicts))
 
     def denied(self, guard: str, reason: str, *, final: bool = False) -> CheckedFault:
-        """Return a copy with a denial added. With ``final``, no other target is tried."""
+        """Return a copy of this result with an additional denial from ``guard``.
+
+        If ``final`` is True, the run does not try any other target.
+        """
         return replace(self, verdicts=[*self.verdicts, denial(guard, reason, final=final)], taken=False)
 
 
@@ -68,8 +71,8 @@ class Candidates(Value):
     """The result of a monkey's search: the targets found, the eligible ones, and why the rest were excluded.
 
     - ``spared``: the number of denied targets, keyed by ``(guard, reason)``.
-    - ``around``: the monkey's full list of targets, which is needed to calculate percentages. It is set only if the run
-      is restricted to one target or group.
+    - ``around``: the monkey's full list of targets, so that a percentage of a group is still based on all of the
+      group's members. It is set only if the run is restricted to one target or group.
     - ``unwilling``: the groups, such as Deployments, in which no target has opted in.
     """
 

@@ -163,8 +163,8 @@ class WorkloadHistory(Struct):
     def lowest_ready(self, since: datetime, *, is_late: bool = False) -> int | None:
         """Return the lowest number of ready pods since the given time, or None if the pods were never listed.
 
-        If the watch began after ``since``, there is no data for the time in between. Pods that became ready during this
-        gap are assumed to have been unready at the same time, which is the worst case. If the gap is too long for a
+        If the watch began after ``since``, there is no data for the time in between. In that case, assume the worst:
+        that all pods that became ready during this gap had been unready simultaneously. If the gap is too long for a
         meaningful estimate, pass ``is_late=True`` to use only the observed counts.
         """
         before = [count for at, count in self.ready if at < since]

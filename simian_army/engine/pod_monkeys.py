@@ -65,7 +65,8 @@ def pod_of(workload: Target) -> Target:
 def is_opted_in(context: CheckContext, pod: Target) -> bool:
     """Return True if the pod has opted in to faults.
 
-    An opt-in can depend on the monkey and the fault, so this checks the default: an eviction by a ``chaos`` monkey.
+    A pod can opt in to some monkeys and faults but not others. This function checks only the default combination: an
+    eviction by a ``chaos`` monkey.
     """
     scene = Scene(context.clock.now(), context.fleet, DEFAULT_USE, "", Fault(DEFAULT_FAULT, pod))
     return any(ask_guard(guard, scene).allowed for guard in context.guards if guard.name == OPT_IN)

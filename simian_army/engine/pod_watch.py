@@ -151,10 +151,10 @@ class PodWatch(Struct):
             watched.is_injected, watched.is_taken_over = True, watched.is_taken_over or is_new
 
     def due_reads(self, held: HeldFault | None = None) -> list[Callable[[], None]]:
-        """Return callbacks for the work that is due: starting to watch a fault's pods, or finding their callers.
+        """Return a callback for each task that is due: starting a watch on a fault's pods or finding their clients.
 
-        Pass ``held`` to get the work for that fault only. This method never blocks. The caller must run every callback,
-        because each one releases a lock that this method acquired.
+        To get the tasks for just one fault, pass that fault as ``held``. This method never blocks. The caller must run
+        every callback, because each one releases a lock that this method acquired.
         """
         faults = filter(None, [self._faults.get(held.key)] if held else list(self._faults.values()))
         steps = [(watched, self._next_read(watched)) for watched in faults]
@@ -401,7 +401,7 @@ def _removable(fault: Fault, options: FaultOptions) -> list[Target]:
 
 
 def _is_read(watched: WatchedFault, groups: Collection[str]) -> bool:
-    """Return True once the pods of each of these workloads have been listed, or the listing has failed."""
+    """Return True once an attempt to list pods has finished, successfully or not, for every given workload."""
     histories = [watched.histories.get(group) for group in groups]
     return all(history and (history.ready or history.gaps) for history in histories)
 

@@ -1,6 +1,6 @@
 """Prepare a fault for injection: read the state to restore later, and find the workloads that will have to recover.
 
-This is step 5 of a monkey's run.
+This is step 5 of a monkey's run (see ``engine.py``).
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ class OpenFault(Struct):
     - ``tries``: the number of failed reverts. ``revert_started``, ``next_try``: times of the first and next attempts.
     - ``next_check``: when to next check that the target is still opted in, or that its group has recovered.
     - ``next_look``: when to next check the fault's effect.
-    - ``next_confirm``: when to next call the fault kind's ``confirm``, which signals that the fault may continue.
+    - ``next_confirm``: when to next call the fault kind's ``confirm``, a heartbeat that keeps the fault active.
     - ``reverting``, ``checking``: True while a thread is reverting or checking the fault.
     - ``alone``: True if the fault must be reverted individually, because its whole batch failed.
     - ``unchecked_since``: when the opt-in checks began to fail; None while they succeed.
@@ -194,8 +194,8 @@ def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_addr
 def verify_revert(kind: FaultKind, fault: Fault, result: Evidence) -> Evidence:
     """Double-check a plug-in's revert. Return ``result``, or a failure if the fault is still in effect.
 
-    Plug-ins often report success just because the fault's mark was removed from the target. Built-in faults are not
-    double-checked, because they verify the target's state themselves.
+    Plug-ins often report success just because the annotation or tag that records the fault was removed from the target.
+    Built-in faults are not double-checked, because they verify the target's state themselves.
     """
     if not result.holds or type(kind).__module__.startswith("simian_army.faults."):
         return result

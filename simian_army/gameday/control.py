@@ -41,8 +41,9 @@ class Offer(Value):
 class OrderRequest(Value):
     """A command for a game day, before it is validated against the game day's state.
 
-    Two fields protect against stale commands: ``seen`` is the state version (``turn``) that the sender last saw, and
-    ``number`` is the step that the command is meant for. Set either to 0 to skip that check.
+    Two fields protect against stale commands: ``seen`` is the version of the game day's state (its ``turn`` counter)
+    that the sender last saw, and ``number`` is the step that the command is meant for. Set either to 0 to skip that
+    check.
     """
 
     order: str

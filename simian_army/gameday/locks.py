@@ -32,8 +32,8 @@ class DayLocks(Value):
     Each lock is a file in the same directory as ``file``. If the process dies, the lock is released but the file
     remains.
 
-    Other machines cannot see a file lock. So if the ledger is on a database server, the process also takes a database
-    lock with the same name, using ``on_server``.
+    Other machines cannot see a file lock. If the ledger is on a database server, the process therefore also acquires a
+    database lock with the same name. ``on_server`` is the factory for that lock.
     """
 
     file: Path

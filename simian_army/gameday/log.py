@@ -74,9 +74,9 @@ class NewOrder(Exception):
 class GameDayLog(Value):
     """Reads and writes the progress of game days in the ledger.
 
-    Dry runs and real runs are tracked separately, so one never resumes the other. ``led_since`` is the ledger's
-    sequence number from when this process began running the game day. If ``led_since`` is set and another process later
-    takes over, writes raise `AlreadyLed`.
+    Dry runs and real runs are tracked separately, so one never resumes the other. ``led_since`` is the ledger row at
+    which this process began running the game day. If ``led_since`` is set and another process later takes over, writes
+    raise `AlreadyLed`.
     """
 
     ledger: Ledger
@@ -138,7 +138,7 @@ class GameDayLog(Value):
 
         Raises:
             AlreadyLed: another process has just started the game day.
-            AlreadyThere: the ledger already contains ``plan.key``, which prevents a plan from starting twice.
+            AlreadyThere: this plan was already started (its idempotency key, ``plan.key``, is in the ledger).
         """
         now, earlier = self.event_factory.clock.now(), [] if self.dry_run or plan.key else self.days_of(plan)
         if lock and earlier and not earlier[-1].result:

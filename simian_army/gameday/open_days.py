@@ -95,7 +95,7 @@ def how_to_resume(day: GameDayProgress) -> str:
 
 
 def _position(day: GameDayProgress, last_heard: datetime) -> tuple[int, datetime, datetime | None]:
-    """Return a game day's position as ``(step, since, pause_until)``, for use in an `OpenDay`."""
+    """Return how far a game day has progressed, as the `OpenDay` fields ``(step, since, pause_until)``."""
     if day.wait and day.next_step:
         return day.next_step, day.wait.since, day.wait.until if day.wait.what == FOR_TIME else None
     if not day.current:

@@ -54,7 +54,10 @@ class Waiting(Value):
 
 
 class Order(Value):
-    """A recorded command, such as pause or skip, for step ``number``. ``row`` is its ledger row."""
+    """A recorded game day command, such as pause or skip.
+
+    ``number`` is the step that the command applies to, and ``row`` is the command's row number in the ledger.
+    """
 
     order: str
     number: int
@@ -114,7 +117,8 @@ class GameDayProgress(Struct):
     - ``key``: for a GameDay resource, a unique key in the ledger that prevents the same plan from starting twice.
     - ``lock``: the name of the leader's lock. ``is_lock_shared``: True if the lock is visible to other machines.
     - ``current``: the step that started last. ``wait``: why the next one has not started.
-    - ``held_because``: the reason for an unplanned wait for confirmation before the next step, such as "paused by ann".
+    - ``held_because``: why the next step is on hold until a user confirms it, such as "paused by ann". Planned pauses
+      do not set this field.
     - ``is_released``: True once a user has allowed the waiting step to start.
     - ``turn``: the ledger row of the last relevant state change. Like a ``resourceVersion``, it is used to reject
       commands that are based on an outdated state.

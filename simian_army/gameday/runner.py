@@ -92,7 +92,7 @@ class GameDayRunner(Struct):
         return steps.start(number) or self._follow(number) or steps.end_those_over()
 
     def _follow(self, number: int) -> Ending | None:
-        """Wait for a step to end, unless the next step may overlap it."""
+        """Wait for a step to end, unless its ``overlap`` setting lets the next step run at the same time."""
         steps = self.steps
         is_alone = number in steps.running and not steps.plan.steps[number - 1].overlap
         return steps.wait_for_end(number) if is_alone else None

@@ -51,7 +51,8 @@ Ending: TypeAlias = tuple[str, str]
 SteadyStates: TypeAlias = Callable[[str, int], SteadyStateMonitor | None]
 """A function that creates the steady-state monitor for a step, or returns None if there is nothing to monitor.
 
-Its arguments are the game day's ID and the step number, which is `DAY` for the game day as a whole.
+The function takes the game day's ID and a step number. To monitor the whole game day, pass the constant ``DAY`` as the
+step number.
 """
 
 
@@ -86,7 +87,8 @@ class RunningSteps(Struct):
     - ``_read``: the last ledger row that ``refresh`` has read.
     - ``is_attended``: True if a user can decide what to do after a halt. If False, a halt ends the game day.
     - ``stopped_by``: the user to name in the result if the game day is interrupted, for example by Ctrl-C. If empty,
-      the result reports a shutdown instead. A stop command carries its own user name.
+      the result reports a shutdown instead. If a stop command ends the game day, the result names the user who sent
+      that command.
     - ``running``: the steps that have started and not ended. There are several if steps overlap.
     - ``monitors``: the active steady-state monitors. ``broken``: why a steady state was violated.
     """
@@ -314,9 +316,10 @@ class RunningSteps(Struct):
             monitor.record.speed_up()
 
     def _inject(self, number: int) -> None:
-        """Inject a step's faults in a background thread, and wait for it to finish.
+        """Inject a step's faults in a background thread, and wait for the injection to finish.
 
-        This can take minutes. If the step is skipped or interrupted in the meantime, reverting starts immediately.
+        This can take minutes. If the step is skipped or interrupted in the meantime, start reverting its faults
+        immediately.
         """
         self._speed_up()  # the ledger shows an injection only after it has taken effect
         injecting = in_background(partial(self.executor.run_step, self.plan.steps[number - 1], self.day, number))

@@ -21,7 +21,7 @@ class Step(Value):
 
     - ``use``: the kind of monkey that injects the fault, if the step specifies a fault.
     - ``hold``: how long the faults stay active. None uses the monkey's own setting.
-    - ``pause``: the time before the next step. With ``ask``, the next step waits for a person instead.
+    - ``pause``: the delay before the next step. If ``ask`` is true, wait for user confirmation instead.
     - ``overlap``: start the next step while this step's faults are still active.
     - ``lasts``: the expected duration, for display. Zero for momentary faults, and None if it equals ``hold``.
     - ``traffic``: send requests to the affected workloads, even if the monkey is not configured to.
@@ -77,8 +77,8 @@ class GameDayPlan(Value):
 
     ``digest`` is the SHA-256 hash of the game day file.
 
-    A plan can also come from a GameDay resource. In that case, ``file`` is only a display name, and ``key`` prevents
-    the game day from starting twice, because the ledger accepts each key only once.
+    A plan can also come from a GameDay resource. In that case, ``file`` is only a display name, and ``key`` is an
+    idempotency key. The ledger accepts each key only once, so the game day cannot start twice.
     """
 
     name: str

@@ -60,8 +60,8 @@ PROTECTS = QuorumGuard.name
 """The name of the one guard whose denials are worth demonstrating in a game day.
 
 Denied faults are normally not suggested. But a denial by the quorum guard shows that the workload is protected, so the
-fault is suggested as a step that expects to be denied. The step is suggested only if no other guard denies the fault.
-Budget denials and temporary denials do not count.
+fault is suggested as a step that expects to be denied. The step is omitted if another guard also denies the fault,
+unless that denial is temporary or comes from the budget guard.
 """
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")

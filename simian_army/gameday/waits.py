@@ -62,7 +62,10 @@ class Waiter(Struct):
         return steps.halts.in_force(day) or steps.halts.since(day.released_at)
 
     def _end_halted(self) -> Ending | None:
-        """After a halt, end the running steps and revert their faults. No fault may stay active while we wait."""
+        """After a halt, end the running steps and revert their faults.
+
+        No fault may stay active while the game day waits to be resumed.
+        """
         steps = self.steps
         halted = next((step for step in steps.day.steps.values() if step.is_due and step.state == HALTED), None)
         halt = str(self._halt() or (f"step {halted.number} was halted" if halted else ""))
@@ -109,7 +112,10 @@ class Waiter(Struct):
         return f"during the pause after step {coming - 1}" if what == FOR_TIME else f"before step {coming}"
 
     def _look_around(self) -> Ending | None:
-        """Do the periodic checks during a wait: look for new commands, steady-state violations and finished steps."""
+        """Check for new commands, steady-state violations and finished steps.
+
+        This is called periodically while the game day waits.
+        """
         steps = self.steps
         with suppress(LedgerError):  # keep waiting through a ledger outage; no step starts without the ledger
             steps.refresh()

@@ -31,8 +31,8 @@ class Baseline(Value):
     """A metric's normal behaviour, measured before the fault on both the affected and unaffected pods or instances.
 
     - ``typical``: the median difference between the two groups.
-    - ``length``: how many consecutive differences to average together. Neighbouring samples are correlated, but
-      averages of this many can be treated as independent.
+    - ``length``: the block size for averaging consecutive differences. Neighbouring samples are correlated, but the
+      block averages can be treated as independent.
     - ``usual``, ``worst``: the median and the worst value in the unaffected group.
     - ``usual_length``: like ``length``, but for the unaffected group's own values.
     - ``problem``: why the two groups cannot be compared on this metric; empty if they can.

@@ -168,7 +168,7 @@ def _chance_of_sign(differences: Sequence[float], limit: float) -> float:
 def _doubt(metric: Metric, pairs: Pairs, result: MetricResult) -> MetricConclusion:
     """Double-check an apparent regression with a stricter test, and return the result with its p-value.
 
-    When many metrics are compared, one often looks bad only because correlated samples were treated as independent. To
+    When many metrics are compared, treating correlated samples as independent often produces a false positive. To
     reduce that risk, the caller builds ``pairs`` by averaging the samples in larger blocks where possible.
     """
     limit, differences = margin(metric), _differences(metric, pairs)

@@ -30,7 +30,7 @@ at 4 times the threshold score 20 * (4 - 1) = 60.
 """
 
 REFERENCE = 2.0
-"""The cut-off for finding when a metric regressed the most, as a multiple of the metric's threshold.
+"""The cut-off used to locate a metric's worst regression, as a multiple of the metric's threshold.
 
 The search subtracts the cut-off from each sample, then picks the range of consecutive samples with the highest sum. In
 the CUSUM algorithm, the cut-off is called the reference value.
@@ -53,7 +53,7 @@ An episode is too short for its autocorrelation to be measured, so this value as
 """
 
 CANDIDATES = 100
-"""Roughly how many independent time ranges there are in two hours of samples.
+"""The approximate number of independent time ranges checked for a regression in two hours of samples.
 
 The more ranges we search for a regression, the more likely we are to get a false positive. To compensate, we divide the
 significance level by this number (Bonferroni correction).

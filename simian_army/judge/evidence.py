@@ -21,10 +21,10 @@ from simian_army.judge.model import Metric
 
 @lru_cache(maxsize=65536)
 def evidence(samples: int, worse: int) -> float:
-    """Return the evidence of a regression (an E-value). ``worse`` is the number of samples that exceed the margin.
+    """Return the statistical evidence of a regression, as an E-value.
 
-    The margin is the largest difference that the metric allows. The null hypothesis is that a sample exceeds the margin
-    with a probability of at most 1/2.
+    ``worse`` is the number of samples that exceed the margin, which is the largest difference that the metric allows.
+    The null hypothesis is that a sample exceeds the margin with a probability of at most 1/2.
 
     The result is the likelihood ratio, averaged over all probabilities above 1/2. With n = ``samples``, that is:
 

@@ -115,8 +115,8 @@ class Judge:
     def add_sample_after(self, affected: Series, unaffected: Series) -> Recovery:
         """Add one sample of each metric from after the fault, and return the recovery state.
 
-        Normally, only the metrics with the role ``guard`` have to recover. If the fault was stopped because of a low
-        overall score, every metric that regressed has to recover too.
+        Normally, only ``guard`` metrics (those that can fail the comparison on their own) have to recover. If the fault
+        was stopped because of a low overall score, every metric that regressed has to recover too.
         """
         if self._recoveries is None:
             worse = self._worse_now() if self._stop and self._stop.cause == "score" else set()
@@ -146,7 +146,7 @@ class Judge:
     def evidence(self) -> list[float]:
         """Return each metric's current E-value. The higher the value, the stronger the evidence of a regression.
 
-        If a metric has ``role: guard``, the fault is stopped as soon as its E-value reaches ``threshold``.
+        The fault is stopped as soon as the E-value of any metric with ``role: guard`` reaches ``self.threshold``.
         """
         return [track.evidence for track in self._tracks]
 

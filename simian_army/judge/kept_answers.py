@@ -19,7 +19,7 @@ from simian_army.judge.model import Rules
 from simian_army.judge.two_releases import Compared
 
 KEEP_AGAIN = timedelta(minutes=5)
-"""A repeated verdict for the same pair of releases is stored at most once in this interval."""
+"""The minimum time before the same verdict is stored again for the same pair of releases."""
 
 
 class KeptAnswers(Value):

@@ -127,15 +127,15 @@ class MetricResult(Value):
 
     - ``difference``, ``low``, ``high``: the typical difference and its 98 % confidence interval. The difference is
       ``affected / unaffected`` (1.2 means 20 % higher), or ``affected - unaffected`` if the threshold is absolute.
-      ``margin`` is the threshold.
+      ``margin`` is the threshold beyond which a difference counts as a regression.
     - ``is_fatal``: the regression is large enough to fail the comparison on its own.
     - ``samples``: the number of samples compared. Each is the mean of ``length`` measurements, to reduce
       autocorrelation.
     - ``affected``, ``unaffected``: the measurements over time. They are included only if the metric has regressed or
       can fail the comparison on its own. None means no data.
     - ``evidence``: an E-value for each measurement, which shows how strongly the data so far points to harm. A value of
-      1 is neutral. The fault is ended if the value reaches ``Judgement.threshold``. Measurements from before or after
-      the fault have None. The field is empty when releases are compared.
+      1 is neutral. The fault is ended if the value reaches ``Judgement.threshold``. The value is None for measurements
+      taken before or after the fault. The field is empty when releases are compared.
     """
 
     name: str
@@ -163,14 +163,16 @@ class Judgement(Value):
     """The result of a comparison: a verdict (``pass``, ``fail`` or ``inconclusive``) with a human-readable reason.
 
     - ``score``: from 0 to 100. ``coverage``: the fraction of metrics that have a result.
-    - ``stopped``, ``cause``: the sample at which the comparison requested a stop, and why; None if it ran to its end.
+    - ``stopped``, ``cause``: the sample that triggered an early stop, and why; None if the comparison ran to
+      completion.
 
     A comparison during a fault has further fields, so that a report can plot it:
 
     - ``start``: the Unix time of each metric's first measurement. Measurements cover the time before, during and after
       the fault.
     - ``every``: the seconds between measurements.
-    - ``threshold``: how much ``evidence`` of a regression it takes to stop the fault. Applies to ``guard`` metrics.
+    - ``threshold``: the statistical evidence of a regression (an E-value) at which a metric with ``role: guard`` stops
+      the fault.
     - ``omitted``: the number of metrics left out of ``metrics`` because they passed or were not among the worst.
     - ``recovered``: how many seconds the affected pods or instances took to return to their baseline; None if they did
       not return or the time is unknown. ``recovery`` describes the recovery in words, unless ``reason`` already does.

@@ -157,9 +157,9 @@ class NamedComparison(Value):
     def _running(self, found: Sequence[ByLabels], count: int) -> list[bool]:
         """Return, for each sample, whether the release was running.
 
-        Any non-zero value shows that it was. Zeros are ambiguous, because a query with a default such as
-        ``or vector(0)`` returns zero even when nothing is running. If all values are zero, the release counts as
-        running only if every query without such a default returned data (see ``_witnesses``).
+        The release was running if any query returned a non-zero value. Zeros are ambiguous, because a query with a
+        default such as ``or vector(0)`` returns zero even when nothing is running. If all values are zero, the release
+        counts as running only if every query without such a default returned data (see ``_witnesses``).
         """
         witnesses = [found[number] for number in self._witnesses()]
 

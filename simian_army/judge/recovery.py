@@ -22,7 +22,7 @@ FINE, AMONG = 3, 5
 class Recovery(Value):
     """The recovery state of all metrics.
 
-    - ``samples``: the number of samples until the metrics returned to their baseline; None if they have not.
+    - ``samples``: how many samples it took for the metrics to return to their baseline; None if they have not.
     - ``is_harmed``: the data shows that the metrics have not recovered. If neither this field nor ``samples`` is set,
       the state is unknown.
     - ``is_silent``: there has been no data for a while, so waiting may not help.

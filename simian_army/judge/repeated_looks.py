@@ -48,14 +48,18 @@ MOST_ALIKE = 0.8
 LATEST = 3
 """The number of recent samples to check for a regression that has just started.
 
-If their mean regression exceeds ``RULED_OUT * threshold``, a metric that would otherwise pass is inconclusive.
+A metric that would otherwise pass is inconclusive if, on average, these samples are worse by more than ``RULED_OUT``
+times the allowed amount.
 """
 
 
 def judge_so_far(
     metrics: Sequence[Metric], new: Sequence[Series], old: Sequence[Series], rules: Rules | None = None
 ) -> Judgement:
-    """Judge the samples so far, given one series per metric. On ``inconclusive``, the caller should poll again.
+    """Compare the ``new`` and ``old`` samples collected so far, and return a verdict.
+
+    ``new`` and ``old`` each have one series per metric. If the verdict is ``inconclusive``, the caller should try again
+    with more samples.
 
     The verdict can be ``pass`` only after most of the ``rules.planned`` samples have arrived.
     """

@@ -53,7 +53,8 @@ class Track:
     def evidence(self) -> float:
         """The statistical evidence of harm so far, as an E-value.
 
-        A value of 1 is neutral. Higher values suggest harm: a harmless fault has at most a 5% chance of reaching 20.
+        A value of 1 is neutral. Higher values suggest harm. For example, if the fault is harmless, the chance that the
+        value reaches 20 is at most 5%.
         """
         return 0.0 if self.problem else evidence(self.test.samples, self.test.worse)
 

@@ -21,7 +21,7 @@ from simian_army.judge.model import FATAL, Judgement, Metric, MetricResult, Role
 from simian_army.judge.words import WORST_FIRST, allowed_text, times_allowed
 
 USUAL = Allowance()
-"""The default threshold, which allows a 10 % increase."""
+"""The default regression threshold, which allows a metric to increase by 10 %."""
 
 NOTHING = "nothing"
 """The text that the results table shows when a metric is not allowed to get worse at all.
@@ -41,10 +41,12 @@ Larger comparisons therefore allow one metric in 5 to be inconclusive, which giv
 
 
 class Compared(Value):
-    """A comparison's data and result. ``metrics`` are in the same order as in the judgement.
+    """The data and result of comparing two releases.
+
+    ``metrics`` is in the same order as ``judgement.metrics``.
 
     - ``losses``: the regressions that have built up over several releases; None if there is no release history.
-    - ``preset``: the metrics that have no configured threshold, and so use the Kayenta preset.
+    - ``preset``: the metrics that have no configured threshold, and so use the defaults of the Kayenta canary judge.
     """
 
     measured: Measured
@@ -105,7 +107,7 @@ def add_to_history(compared: Compared, store: HistoryStore, naming: Naming, now:
     The updated judgement includes the regressions that have accumulated since the baseline release.
 
     Raises:
-        UsageError: ``naming.good`` names an unknown release. Nothing is stored in that case.
+        UsageError: the requested baseline release (``naming.good``) is unknown. Nothing is stored in that case.
         SimianError: the store cannot be used.
     """
     measured, history = compared.measured, store.read()
@@ -124,7 +126,11 @@ def add_to_history(compared: Compared, store: HistoryStore, naming: Naming, now:
 
 
 def worst_first(compared: Compared) -> list[Row]:
-    """Return a row for each metric. Failing metrics come first, then those with a cumulative regression."""
+    """Return a row for each metric, worst first.
+
+    Metrics that fail this comparison come first, followed by those whose total change since the baseline release
+    exceeds the threshold.
+    """
     measured = compared.measured
     losses = {loss.name: loss for loss in compared.losses.metrics} if compared.losses else {}
     rows = [

@@ -24,7 +24,11 @@ FaultKey: TypeAlias = tuple[str, str]
 RELEVANT_PHASES = frozenset({Phase.INTENDED, Phase.DENIED, Phase.JUDGED, Phase.ANALYSED})
 
 OutcomeRows: TypeAlias = dict[tuple[str, str], tuple[int, int]]
-"""The contents of the outcomes table: maps ``(run id, target id)`` to the columns ``seq`` and ``judged``."""
+"""The contents of the outcomes table, keyed by ``(run id, target id)``.
+
+Each value is ``(seq, judged)``: the ledger row numbers of the fault's INTENDED and JUDGED events. ``judged`` is 0 if
+there is no outcome yet.
+"""
 
 _RUN = "SELECT * FROM lines WHERE run = :run"
 
@@ -78,7 +82,10 @@ def update_open_faults(connection: Connection, step: FaultStep) -> None:
 
 
 def replay_open_faults(phases: dict[FaultKey, str], row: Row) -> None:
-    """Apply one event row to ``phases``, which maps each active fault to its phase. Used to verify ``open_faults``."""
+    """Apply one event row to ``phases``, which maps each active fault to its phase.
+
+    Replaying all events gives the expected contents of the ``open_faults`` table, so that the table can be verified.
+    """
     key = (str(row["run"]), str(row["target"]))
     if row["leashed"] or not row["target"]:
         return
@@ -162,10 +169,10 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 
 
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
-    """Return a row number at or after the monkey's last failure, or 0 if it never failed. ``entry`` names the monkey.
+    """Return the ledger row of the last failure of the monkey named ``entry``, or 0 if there was none.
 
-    `simian analyse` removes a failure from the outcomes table, so the exact row may be unknown. In that case, return
-    the row of the analysis, which always comes later.
+    If `simian analyse` has removed that failure from the outcomes table, its row is no longer known. In that case,
+    return the row of the analysis instead, which always comes later.
     """
     return max(connection.value(query, entry=entry) or 0 for query in (_LAST_STOP, _LAST_ANALYSIS))
 
@@ -181,7 +188,7 @@ def replay_stopped_groups(rows: OutcomeRows, row: Row) -> None:
 
 
 def read_outcomes(connection: Connection) -> OutcomeRows:
-    """Return all rows of the ``lines`` table, which stores the outcomes."""
+    """Return all rows of the fault outcomes table, which is named ``lines`` in the database."""
     return _to_outcomes(connection.rows("SELECT * FROM lines"))
 
 

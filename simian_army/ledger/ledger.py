@@ -173,7 +173,7 @@ class SqlLedger(Struct):
         """Store an INTENDED event if its target has no active fault and ``recheck`` allows it.
 
         ``recheck`` runs in the same transaction, so that no other process can use up a budget in between. It receives
-        the faults from ``since`` onwards. By default, ``since`` is 8 days before the event.
+        the fault history starting at ``since``, which defaults to 8 days before the event.
 
         Returns:
             ``(stored event, ())`` on success, or ``(None, denials)`` if the fault was denied.

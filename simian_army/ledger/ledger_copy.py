@@ -78,7 +78,8 @@ def _check_beginning(old: SqlLedger, new: SqlLedger, connection: Connection) -> 
 def _copy_tables(old: SqlLedger, connection: Connection, progress: Progress) -> None:
     """Copy the events that the new ledger does not have yet, and then overwrite its derived tables.
 
-    Those tables (active faults and outcomes) are read as of the last copied event, so that they match the events.
+    The derived tables hold the active faults and the outcomes. They are read from the old ledger once no events remain
+    to be copied, so that they are consistent with the copied events.
     """
     after = connection.value("SELECT max(seq) FROM events") or 0
     while True:

@@ -89,7 +89,8 @@ LINES = (
 )
 """The outcomes table, which lists failed faults and faults whose outcome is not known yet.
 
-A failure blocks further faults in its group until the run is analysed. Faults that predate this table are not listed.
+A failure blocks further faults on the same group of targets until a user runs `simian analyse` on the failed run.
+Faults that predate this table are not listed.
 
 - ``seq``: the ledger row that first recorded the fault (its INTENDED event).
 - ``judged``: the ledger row that recorded its outcome (its JUDGED event), or 0 if there is none yet.

@@ -22,7 +22,7 @@ _PATTERN = re.compile(
 
 
 _DRIVERS = {"sqlite": "pysqlite", "postgresql": "psycopg"}
-"""The supported driver for each database. Any other driver, such as one that encrypts the file, is rejected."""
+"""The supported driver for each database. Others, such as drivers for encrypted SQLite, are rejected."""
 
 
 class DatabaseUrl(Value):

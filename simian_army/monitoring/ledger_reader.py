@@ -25,7 +25,7 @@ class LedgerReader(Struct):
 
     Args:
         on_attempts: called after each poll with all unresolved faults. A fault is unresolved if it is still active, or
-            if it caused a failure that has not been analysed yet.
+            if it caused a failure that no user has explained with `simian analyse` yet.
         on_event: called with each new event, even if this process wrote it. Only called while this agent is the leader.
         is_leader: returns whether this agent is the leader.
         head_log: logs the ledger's newest row; None if this process is not an agent.
@@ -103,7 +103,7 @@ class HeadLog(Struct):
     _last_time: float = -math.inf
 
     def update(self, *, now: bool = False) -> None:
-        """Log the newest ledger row if the interval has passed, or immediately if ``now`` is set.
+        """Log the number and hash of the newest ledger row, at most once per ``interval`` unless ``now`` is set.
 
         A row is logged only once, and nothing is logged if the interval is 0.
 

@@ -124,7 +124,10 @@ class OpenFaultCounts(Struct):
             return Counter(fault.affected[0] for fault in self._open.values())
 
     def affected(self) -> set[FaultLabels]:
-        """Return the labels of the workloads affected by a fault now or in the last ``SHOWN_AFTER`` seconds."""
+        """Return the Prometheus labels for each workload that is affected by a fault.
+
+        A workload is still included for ``SHOWN_AFTER`` seconds after its fault ends.
+        """
         with self._lock:
             self._end(())
             return {labels for fault in self._open.values() for labels in fault.affected} | set(self._affected_until)

@@ -42,7 +42,8 @@ This covers simple character classes (``[a-z]``), repeat counts (``x{5}``), simp
 _UNSAFE_PATTERN = r"[\[\]{}\\]|\(\?|^[*+?]"
 """Matches regex syntax that could change the meaning of a placeholder's value, such as a flag or a quantifier.
 
-It also matches harmless syntax such as ``[a-z]``, so mask everything that matches ``_SELF_CONTAINED`` first.
+This pattern also matches harmless syntax such as ``[a-z]``. Before searching with it, use ``_SELF_CONTAINED`` to
+replace the harmless syntax with plain text.
 """
 
 _PATTERN_CHARACTER = r"[\\.+*?()|\[\]{}^$]"
@@ -170,7 +171,7 @@ KUBERNETES = "kubernetes"
 
 
 def values(target: Target) -> dict[str, str]:
-    """Return a target's placeholder values, omitting those that do not apply to it.
+    """Return the values for a PromQL query's placeholders, omitting those that do not apply to the target.
 
     ``group`` is the workload's name: ``web`` for ``shop/Deployment/web``.
     """

@@ -21,7 +21,7 @@ SETTLE = timedelta(seconds=30)
 """How long a fault's tags or annotations may be stale after a change. AWS tag listings are eventually consistent."""
 
 UNREADABLE = "unread"
-"""The ``rule`` value of the warning that is written when fault marks or watchdog records cannot be read."""
+"""The ``LedgerWarning.rule`` for a failure to read fault annotations, fault tags or watchdog records."""
 
 
 class LedgerWarning(Value):

@@ -64,7 +64,10 @@ class FaultStatus(StrEnum):
 
 
 class FaultHistory(Value):
-    """One fault's status in the ledger. ``changing`` means that the fault has had new events since the scan began."""
+    """A fault's status in the ledger.
+
+    ``changing`` is True if new events have been recorded for the fault since the scan for orphaned faults began.
+    """
 
     status: FaultStatus
     changing: bool = False

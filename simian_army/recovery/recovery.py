@@ -40,7 +40,7 @@ OVERLAP = timedelta(hours=1)
 """How far each ledger scan overlaps with the previous one, to allow for clock skew between agents."""
 
 SETTLE_INTERVAL, SETTLE_TIMEOUT = 0.1, 10.0
-"""The poll interval and the timeout of ``settle``, in seconds."""
+"""The poll interval and timeout, in seconds, when waiting for faults that are about to end."""
 
 FaultKey: TypeAlias = tuple[str, str]
 """The run id and target id, which identify a fault."""

@@ -36,7 +36,8 @@ OLD = timedelta(days=1)
 """How long after a fault's deadline its mark (the annotation or tag on the target) becomes stale.
 
 A stale mark may belong to a fault that was already reverted: restoring the target from a backup brings the mark back.
-Only the ledger could rule that out, so such a fault is reverted only if the user specifies its run ID.
+Without the ledger, there is no way to tell, so a fault with a stale mark is reverted only if the user specifies its run
+ID.
 """
 
 

@@ -107,7 +107,10 @@ def text(value: object) -> str:
 
 
 def _cell(value: object) -> str:
-    """Escape a value for a Markdown table cell. List and heading markers have no effect there, so they are kept."""
+    """Escape a value for a Markdown table cell.
+
+    List and heading markers are left unescaped, because they have no effect inside a cell.
+    """
     return MENTION.sub("@\u2060", MARKUP.sub(r"\\\1", printable(value)))
 
 

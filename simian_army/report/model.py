@@ -133,7 +133,7 @@ class InjectedFault(Value):
 
     @property
     def is_cut_short(self) -> bool:
-        """True if the fault ended before its planned end, or has not ended."""
+        """True if the fault has a planned end time, and either was stopped early or has not ended yet."""
         return self.planned_end is not None and bool(self.stopped_early or not self.ended)
 
 
@@ -155,7 +155,7 @@ class MeasuredProbe(Value):
     def status(self) -> Status:
         """The probe's status in the report.
 
-        A probe with ``tolerated: true`` is reported as ``skipped`` unless it passed.
+        A probe that is allowed to fail (``tolerated: true``) is reported as ``skipped`` if it did not pass.
         """
         status = STATUS_OF_RESULT[self.result]
         return "skipped" if self.is_tolerated and status != "passed" else status
@@ -230,7 +230,7 @@ class Section(Value):
 
     @property
     def planned_end(self) -> datetime | None:
-        """The time at which the last incomplete fault was scheduled to end, or None if there is no such fault.
+        """The latest scheduled end time among the incomplete faults, or None if there are none.
 
         A fault is incomplete if it is still active or was ended early.
         """
@@ -353,7 +353,9 @@ class Recurrence(Value):
 
 
 class PeriodReport(Value):
-    """The report for a period of time. It lists the tested workloads, recurring problems and all open remedies.
+    """The report for a period of time, such as the last month.
+
+    It lists the tested workloads, recurring problems and all planned fixes (remedies) that are still outstanding.
 
     ``coverage`` is the test coverage at the end of the period, or None if the workloads could not be listed.
     """

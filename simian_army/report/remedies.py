@@ -23,7 +23,8 @@ from simian_army.results.record import ROLLOUT
 DONE = "remedy-done"
 """Identifies the ledger event that marks a remedy as done. Used as the event's ``rule`` and as the prefix of its key.
 
-The event's phase is FOUND, because an ANALYSED event would also unblock the workloads that failed in the run.
+The event is recorded as FOUND rather than ANALYSED, because ANALYSED would have the side effect of unblocking the
+workloads that failed in the run.
 """
 
 CausesByRun: TypeAlias = Mapping[str, Sequence[Cause]]

@@ -165,7 +165,10 @@ def with_result(checks: Sequence[CheckResult], result: Result, name: str) -> tup
 
 
 def read_probes(events: Iterable[AuditEvent], measured: Iterable[AuditEvent] = ()) -> Iterator[MeasuredProbe]:
-    """Yield the measurements and the result of each steady-state probe that appears in ``events`` or ``measured``."""
+    """Yield each steady-state probe's measurements and result, as recorded in ``events``.
+
+    ``measured`` supplies additional measurement events, such as those recorded by a game day.
+    """
     by_name: dict[str, list[Measurement]] = {}
     results: dict[str, ProbeConclusion] = {}
     totals: dict[str, RequestTotals] = {}

@@ -189,8 +189,8 @@ def _run(run: Section, steps: Figure | None) -> ShownRun:
 def time_line_of(run: Section, steps: Figure | None = None) -> Figure | None:
     """Return a figure with a run's faults and probes on one timeline, or None if there is nothing to draw.
 
-    For a game day step, ``steps`` is the figure of the whole game day. Also return None if the run spans at least half
-    of that figure's time axis, since a separate figure would add little.
+    If the run is part of a game day, ``steps`` is the game day's overall timeline. When the run covers at least half of
+    that timeline, a separate figure would add little, so None is returned.
     """
     if not (run.probes or (steps is None and run.faults)):
         return None

@@ -87,7 +87,8 @@ class Measurement(Value):
     - ``limit``: the expected value in words, such as ``at most 500 ms``. ``low``, ``high``: the numeric bounds, if any.
     - ``unit``: the unit of the values, such as ``ms``; empty if they have none.
     - ``tolerated``: if true, failures are recorded, but neither end the fault nor affect the result.
-    - ``detail``: the description of the last failed sample, or else the last missing one; empty if there was neither.
+    - ``detail``: describes the last failed sample or, if none failed, the last sample that had no result. Empty if all
+      samples passed.
     - ``requests``: request statistics for each second. If they are present, each sample is a median response time.
     """
 

@@ -270,7 +270,10 @@ class SteadyStateRecord(Struct):
         return all(answer.grace is None or passed >= answer.grace for answer in waiting)
 
     def events(self, *, now: bool = False) -> list[AuditEvent]:
-        """Return MEASURED events for unsaved samples, at most every ``SAVE_EVERY`` seconds unless ``now`` is set."""
+        """Return MEASURED events for the samples that have not been written to the ledger yet.
+
+        If the last save was less than ``SAVE_EVERY`` seconds ago, return an empty list, unless ``now`` is True.
+        """
         time = self.event_factory.clock.monotonic()
         self._last_save = time if self._last_save is None else self._last_save
         if not now and time - self._last_save < SAVE_EVERY:
@@ -280,7 +283,10 @@ class SteadyStateRecord(Struct):
         return [self.event_factory.create(Phase.MEASURED, self.run, payload=self._payload(item)) for item in measured]
 
     def conclusion_event(self, conclusion: Conclusion, runs: Sequence[str] = ()) -> AuditEvent:
-        """Return the CONCLUDED event. For a game day, ``runs`` lists the runs that the conclusion covers."""
+        """Return the ledger event (CONCLUDED) that records whether the steady state held.
+
+        For a game day, ``runs`` lists the runs that this result covers.
+        """
         payload = self._payload(conclusion) | SteadyStateData(runs=runs)
         return self.event_factory.create(Phase.CONCLUDED, self.run, payload=payload)
 

@@ -49,7 +49,7 @@ class Records(Protocol):
 
     @property
     def error(self) -> str:
-        """Why the records cannot be read; empty if they can."""
+        """The error from reading the watchdog's records, or an empty string if there was none."""
         ...
 
 
@@ -220,7 +220,9 @@ def _as_target(group: str) -> Target:
 
 
 def _had_fault(ledger: SqlLedger, name: str, cluster: str, after: int) -> bool:
-    """Return True if the ledger records a fault that affected this workload. Only rows after ``after`` are searched.
+    """Return True if the ledger records a fault that affected this workload.
+
+    Only rows with a sequence number greater than ``after`` are searched.
 
     Indirect effects count too: a fault on a node affects the workloads whose pods run on that node.
     """

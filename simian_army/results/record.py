@@ -189,8 +189,7 @@ class RunRecord(Struct):
     - ``late_verdicts``: the guards' verdicts on those faults.
     - ``measured``: the raw data of the steady-state measurements. Parse it with ``measurements_in``.
     - ``unmeasured``: why no test requests were sent to some workloads, even though the ``traffic`` setting is on.
-    - ``is_part``: true if the run is part of a game day, and the game day's steady-state check counts the test
-      requests.
+    - ``is_part``: true if the run is a step of a game day that counts test requests across all of its steps.
     - ``reports``: true if the monkey is read-only. ``findings``: the findings reported by the monkey or by rollout
       monitoring.
     """
@@ -258,7 +257,7 @@ class RunRecord(Struct):
 
     @property
     def requests(self) -> list[RequestTotals]:
-        """The request totals of each probe that sent requests."""
+        """Request statistics, such as the numbers sent and failed, for each probe that sent traffic."""
         return [totals for conclusion in self.conclusions for totals in conclusion.requests]
 
     def add(self, event: AuditEvent) -> None:
@@ -387,7 +386,7 @@ def is_early(why: Reason, seconds_left: float) -> bool:
 
 
 def doubt(why: Reason, seconds_left: float) -> Reason:
-    """Check whether the way a fault ended prevents its run from passing. Return the reason, or ``NO_REASON``.
+    """Return the reason why a run cannot pass, given how its fault ended, or ``NO_REASON`` if it can.
 
     Even if its workloads recover, a run cannot pass if the fault caused harm, did not go as planned, was reverted by
     the watchdog or ended early. ``why`` is the reason that the fault ended, and ``seconds_left`` is the time that

@@ -120,7 +120,9 @@ class RequestStream(Struct):
         return self._is_sending or bool(self._unread)
 
     def measure_baseline(self, seconds: float) -> Answer | None:
-        """Measure the normal responses before a fault, by sending requests at the probe's full rate for ``seconds``.
+        """Measure baseline response times and failures before a fault is injected.
+
+        Requests are sent at the probe's maximum rate for the given number of seconds.
 
         Return None if no request was sent, or if all requests were rate-limited.
         """

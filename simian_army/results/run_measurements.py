@@ -122,8 +122,8 @@ class RunMeasurements(Struct):
     ) -> Iterator[str]:
         """Start measuring a fault's effects. Use this as a context manager around the injection.
 
-        Before a run's first fault, it measures the steady state as a baseline. It yields an empty string if the
-        injection may proceed, or else the reason why not.
+        Before a run's first fault, the context manager takes a baseline measurement of the steady state. It yields an
+        empty string if the injection may proceed, or else the reason why not.
 
         ``others`` are the targets that the fault affects in addition to ``target``. ``group`` lists the pods or
         instances of the target's workload.
@@ -241,7 +241,10 @@ class RunMeasurements(Struct):
             return True
 
     def kept(self) -> set[tuple[str, str]]:
-        """Return the ``(run id, target id)`` of each fault whose outcome is buffered until measuring has finished."""
+        """Return the ``(run id, target id)`` of each fault with a buffered outcome.
+
+        Outcomes are buffered until the run's measurements are complete.
+        """
         with self._lock:
             return {(run_id, target) for run_id, run in self._runs.items() for target in run.outcomes}
 
@@ -327,9 +330,9 @@ def _ask_nothing(_targets: Sequence[Target]) -> Sequence[Answer]:
 def _with_earlier(conclusion: Conclusion, earlier: Sequence[Measurement]) -> Conclusion:
     """Adjust the steady-state result of a run that we took over from another process.
 
-    ``earlier`` holds that process's measurements. The result is ``broken`` (violated) if a probe failed during or after
-    a fault in either process. Tolerated failures do not count. Otherwise the result is ``inconclusive``, because the
-    takeover left a gap in the measurements.
+    ``earlier`` holds that process's measurements. If either process saw a probe fail during or after a fault, and the
+    failure was not tolerated, the result is ``broken`` (violated). Otherwise, the result is ``inconclusive``, because
+    the takeover left a gap in the measurements.
     """
     bad = {
         item.probe: item.detail

@@ -86,7 +86,9 @@ def _untested_result(run: RunRecord) -> Result:
 
 
 def steady_state_result(conclusion: Conclusion | None) -> list[Result]:
-    """Return a one-item list with the ``Result`` for a steady state that was violated or could not be determined.
+    """Convert the outcome of the steady-state check to a list of at most one ``Result``.
+
+    The result is ``failed`` if the steady state was violated, and ``inconclusive`` if the outcome is unknown.
 
     The list is empty if the steady state held or was not measured.
     """

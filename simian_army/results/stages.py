@@ -25,14 +25,14 @@ if TYPE_CHECKING:
     from simian_army.core.amounts import Amount
 
 SPAN, WIDER = 1_000, 8
-"""How many ledger rows to read when working out how far a monkey has ramped up (its current stage).
+"""The number of ledger rows to read when finding a monkey's current ramp-up stage.
 
-We start with ``SPAN`` rows. Each time that is not enough, we read ``WIDER`` times as many.
+The search starts with ``SPAN`` rows, and grows by a factor of ``WIDER`` whenever more are needed.
 """
 
 
 class RunOutcome(NamedTuple):
-    """The outcome of a run, used to decide whether its monkey may select more targets.
+    """The outcome of a run, used to decide whether to raise the monkey's target limit.
 
     - ``clean``: true if every fault was reverted and every workload recovered in time.
     - ``seq``: the number of the ledger row at which the outcome became known.
@@ -92,7 +92,9 @@ class Stages(Value):
 
 
 class Exposure(Value):
-    """The limit on how many targets a run may select, as set by its monkey's current stage.
+    """The maximum number of targets that a run may select.
+
+    A monkey raises this limit in stages as its runs pass.
 
     ``limit`` is None if there is no limit. ``stage`` is the stage's number, starting at 1, and ``of`` is the total
     number of stages.
@@ -216,7 +218,8 @@ class DecidingRuns(Struct):
     """Loads the past runs that determine a monkey's ramp-up stage.
 
     A monkey may select more targets after successful runs, and fewer after a failure. To avoid reading the whole
-    ledger, this class starts at the last failure and widens its search until the stage is certain.
+    ledger, this class starts at the last failure and reads more of the surrounding runs until it has enough to
+    determine the stage.
     """
 
     ledger: Ledger
@@ -268,7 +271,7 @@ class DecidingRuns(Struct):
         return [result for result in results if result.seq in rows]
 
     def _is_decided(self, rows: RowRange, results: Sequence[RunOutcome]) -> bool:
-        """Return True if we have read enough past runs to know which stage the monkey is at, and why."""
+        """Return True if enough past runs are loaded to determine and explain the monkey's ramp-up stage."""
         last_stage = len(self.stages.steps) - 1
         # These two starting stages give the lower and upper bounds of the result.
         lowest, highest = StagePosition(0, 0, ""), StagePosition(last_stage, 0, "")

@@ -159,7 +159,7 @@ State = Literal["starting", "slow", "ended", "draining"]
 
 
 class SidecarStatus(Value):
-    """One line of the sidecar's log.
+    """The sidecar's status, written as one line of its log.
 
     - ``state``: ``starting`` until the pod is ready, and again while toxiproxy is failing; ``slow`` while toxics of any
       type are applied; ``ended`` once they no longer have any effect; ``draining`` while a deleted pod waits for open

@@ -63,7 +63,9 @@ class Spec(TypedDict):
 
 
 class Step(TypedDict):
-    """One phase of a test: the forwarder's ``mode``, and the load to send.
+    """The sidecar's instructions for one phase of a test.
+
+    ``mode`` sets how the sidecar handles the application's connections to its dependency.
 
     The sidecar sends ``rate`` requests per second, at most ``parallel`` at a time, for ``seconds`` (0 means no limit).
     """

@@ -161,9 +161,9 @@ class Sidecar:
     def _end_toxics(self) -> None:
         """Disable the toxics, so that traffic flows normally again.
 
-        Removing a toxic can make toxiproxy hang, so two workarounds apply while clients may still connect. A toxic that
-        adds a short delay has its delay set to zero instead of being removed. A proxy that is at risk of hanging is
-        deleted, and later recreated without toxics.
+        Removing a toxic can make toxiproxy hang. While new connections may still arrive, this method works around that
+        in two ways. A toxic that adds a short delay has its delay set to zero instead of being removed. A proxy that is
+        at risk of hanging is deleted, and later recreated without toxics.
         """
         toxics = read_toxics(self._api)
         if self._is_bypassed:

@@ -111,7 +111,7 @@ class CloudWorld:
     def samples(self, kind: str) -> Samples:
         """Return the helper that creates sample resources of this kind, which must be a key of ``SAMPLES``.
 
-        From then on, ``look`` and ``marks`` also report resources of this kind.
+        After this call, the ``look()`` snapshot and the ``marks()`` list also include resources of this kind.
         """
         return self._samples.setdefault(kind, SAMPLES[kind](self._client, self._server))
 
@@ -150,7 +150,7 @@ class CloudWorld:
         return _GRANTED_TO_EVERY_FLEET | {(action,) for kind in kinds for action in RESOURCES[kind].trial_reads}
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
-        """Return the targets that carry a fault's mark, like ``Platform.marked``."""
+        """Return the targets that are marked as having an active fault, as ``Platform.marked`` does."""
         return list(replace_value(self._aws, settings=replace(self._aws.settings, marked=tuple(kinds))).marked())
 
     def change(self, target: Target, before: Json) -> None:
@@ -208,7 +208,7 @@ class CloudWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Yield connections to a different AWS account and region, to test reverting a fault in the wrong place."""
+        """Yield connections to another AWS account and region, to test a revert that connects to the wrong one."""
         del target  # both places are empty
         aws = self._aws
         settings = replace(aws.settings, regions=(_OTHER_REGION,))

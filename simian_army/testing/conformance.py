@@ -80,7 +80,9 @@ def conformance(
     *ways: FaultCase,
     without: Mapping[str, str] = NOTHING,
 ) -> type[Suite]:
-    """Return a test class with one test for each check that applies to the fault kind ``make``.
+    """Return a test class with one test for each check that applies to a fault kind.
+
+    ``make`` is the fault kind's class.
 
     Assign the class to a name in a test module, as in ``TestMyFault = conformance(MyFault, KubernetesWorld)``, so that
     pytest or unittest discovers it.

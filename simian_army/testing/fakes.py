@@ -110,7 +110,7 @@ class OnePort:
         raise AssertionError(f"OnePort does not support listing (kind={kind}, labels={labels}, fields={fields})")
 
     def mark(self, obj: Json, mark: Mark) -> list[Json]:
-        """Return the JSON patch operations that add a fault's mark to the object."""
+        """Return the JSON patch operations that label and annotate the object as having an active fault."""
         return marks.add_mark(obj, mark)
 
     def unmark(self, obj: Json, mark: Mark) -> list[Json]:

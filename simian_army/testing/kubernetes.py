@@ -71,7 +71,10 @@ class KubernetesWorld:
         return _PortWithExec(self._connect(), self)
 
     def target(self, kind: str) -> Target:
-        """Create a new target. A pod comes with its Deployment, and a node gets its own zone and two pods."""
+        """Create a new target of the given kind.
+
+        For a pod, also create its Deployment. For a node, use a new zone and create two pods on the node.
+        """
         self._target_count += 1
         name = f"{kind}-{self._target_count}"
         objects = [copy_as(self._like[kind], name)] if kind in self._like else target_objects(kind, name)
@@ -97,7 +100,10 @@ class KubernetesWorld:
         return {_object_name(obj): _without_server_fields(obj) for obj in objects}
 
     def marks(self) -> list[tuple[str, str]]:
-        """Return ``(object name, run ID)`` for every mark. An unreadable mark has the run ID ``?``."""
+        """Return ``(object name, run ID)`` for every object that is marked as having an active fault.
+
+        The run ID is ``?`` if the fault's annotation is missing or cannot be parsed.
+        """
         marked = [
             (_marked_name(obj), marks.from_text(marks.mark_text(obj) or ""))
             for obj in self._all_objects()
@@ -118,7 +124,7 @@ class KubernetesWorld:
         return _GRANTED_TO_EVERY_FLEET
 
     def found(self, kinds: Collection[str]) -> Sequence[tuple[Target, Mark | None]]:
-        """Return ``(target, mark)`` for each object that has a fault's mark, as ``Platform.marked`` does."""
+        """Return ``(target, mark)`` for each object labelled as having an active fault, like ``Platform.marked``."""
         return list(self._connect(tuple(sorted({*kinds} - {"node", "pod"}))).marked())
 
     def change(self, target: Target, before: Json) -> None:
@@ -152,7 +158,7 @@ class KubernetesWorld:
         self._disconnect()
 
     def forge(self, target: Target, mark: Mark) -> None:
-        """Write a forged fault mark to the target's label and annotation."""
+        """Add a forged label and annotation to the target, so that it appears to have an active fault."""
 
         def add_mark(obj: Json) -> dict[str, Any]:
             metadata = obj["metadata"]
@@ -195,8 +201,8 @@ class KubernetesWorld:
     def ran(self, target: Target, container: str, argv: Sequence[str]) -> CommandResult:
         """Simulate a command in a container. A command containing ``kill`` restarts the container; others do nothing.
 
-        The embedded server runs no commands, so this method records the exec permissions itself, without sending a
-        request.
+        The embedded server cannot run commands, so no request is sent. Instead, this method adds the exec call directly
+        to the server's request log, so that tests can check which permissions the fault used.
         """
         self._server.done.append(_EXEC_PERMISSIONS[0])
         self._server.asked.extend(_EXEC_PERMISSIONS)

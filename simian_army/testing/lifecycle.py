@@ -26,7 +26,7 @@ RUN = "conformity"
 
 HOLD = timedelta(minutes=10)
 TIME_LIMIT = 15.0
-"""Seconds to wait for an observation or revert that is still in progress."""
+"""Seconds to wait for a fault to take effect, or for its revert to complete."""
 
 _POLL_INTERVAL = 0.02
 
@@ -121,14 +121,14 @@ class FaultHarness(RenamedValue):
         return marks.sign(self.world.key, unsigned, fault.target)
 
     def struck(self) -> tuple[Fault, Mark]:
-        """Prepare and inject a new fault, and return it with its mark."""
+        """Prepare and inject a new fault, and return the fault and its signed record (``Mark``)."""
         fault = self.prepared()
         mark = self.mark(fault)
         self.kind().inject(fault, mark)
         return fault, mark
 
     def seen(self, fault: Fault) -> Evidence:
-        """Observe the fault with a fresh instance of the fault kind."""
+        """Call ``observe`` on a new instance of the fault's class, and return the result."""
         return require_evidence(self.kind().observe(fault))
 
     def written(self, fault: Fault) -> Fault:
@@ -172,7 +172,9 @@ class FaultHarness(RenamedValue):
         self.check_restored(mark, before, when)
 
     def check_restored(self, mark: Mark, before: Json, when: str) -> None:
-        """After a successful revert, check that the platform matches the snapshot ``before`` and has no fault mark.
+        """Check that a successful revert restored the platform to the snapshot ``before``.
+
+        Also check that ``mark``, the annotation or tag that records the fault, was removed from every object.
 
         Raises:
             Nonconformity: the check fails; the message begins with ``when``.

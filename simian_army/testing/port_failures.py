@@ -16,8 +16,8 @@ MAX_CALLS = 500
 _VALUE_MODULES = ("builtins", "datetime", "collections", "simian_army.core.model", "simian_army.core.ports.kubernetes")
 """The modules that define plain data types.
 
-If a platform client's method returns a type from any other module, the result is assumed to be another client, and
-calls to it are recorded too.
+``CallWatcher`` records the calls to a platform client. If a call returns an object whose type is not from one of these
+modules, that object is assumed to be another client, and calls to it are recorded too.
 """
 
 _BATCH_CALLS = ("patch_all", "evict_all")

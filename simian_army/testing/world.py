@@ -15,7 +15,8 @@ class World(Protocol):
 
     The fault kind under test uses the connection that ``port`` returns, and ``writes`` and ``asked`` report only that
     connection's requests. The other methods let the test set up and inspect the environment as an administrator.
-    ``fleet`` is the fleet's name, and ``key`` is used to sign the marks that faults leave on their targets.
+    ``fleet`` is the fleet's name, and ``key`` is used to sign the marks (such as annotations or tags) that faults leave
+    on their targets.
     """
 
     @property
@@ -80,7 +81,10 @@ class World(Protocol):
         ...
 
     def forge(self, target: Target, mark: Mark) -> None:
-        """Write a forged mark to the target, as a user without the signing key could. Replace any existing mark."""
+        """Write a forged mark (a fault's annotation or tag) to the target, replacing any existing mark.
+
+        This simulates a user who can edit the target but does not have the signing key.
+        """
         ...
 
     def strip(self, target: Target) -> None:

@@ -29,7 +29,10 @@ Routes = Mapping[str, Callable[[], Reply]]
 
 
 def serving_monitoring(listening: socket.socket, routes: Routes, token: str = "") -> AbstractContextManager[str]:
-    """Serve GET and HEAD requests for the routes, and yield the URL. If set, ``token`` protects every path."""
+    """Serve GET and HEAD requests for the routes, and yield the server's URL.
+
+    If ``token`` is set, every request must authenticate with it.
+    """
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         try:

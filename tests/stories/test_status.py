@@ -123,7 +123,9 @@ def test_a_fault_that_a_lost_ledger_does_not_know_is_shown(shop: Shop, capsys: p
     assert re.search("1 fault found in the watchdog's records .* but not in the ledger", found)
     (records := shop.folder / "simian.records").rename(shop.folder / "moved")
     records.touch()
-    assert "no faults in the ledger; the watchdog's records cannot be read" in printed(shop, capsys)
+    assert "no faults in the ledger; the total is unknown, because the watchdog's records cannot be read" in printed(
+        shop, capsys
+    )
 
 
 # What comes next

@@ -30,7 +30,7 @@ class ForgottenLedger(Value):
     """An earlier ledger whose events are missing from the current one.
 
     - ``place``: its URL, or the path of its ``.head`` file if the database itself cannot be found.
-    - ``in_force``: descriptions of anything in it that is still in effect, such as ``2 active faults``.
+    - ``in_force``: describes the state in that ledger that still applies, such as ``2 active faults``.
     - ``present_has_events``: the current ledger has events of its own, so the earlier one cannot be copied into it.
     """
 
@@ -145,10 +145,11 @@ def _in_force(context: Context, ledger: SqlLedger, file: Path) -> Iterator[str]:
 
 
 def _is_held(context: Context, intent: AuditEvent) -> bool:
-    """Return whether a fault from an earlier ledger may still be active.
+    """Return whether a fault recorded in one of the fleet's earlier ledgers may still be active.
 
-    The revert may be recorded in the current ledger instead of the earlier one. Even without the earlier ledger, an
-    agent can find the fault from a watchdog record, or from an annotation or tag on the target, and revert it.
+    Look for the revert in the current ledger, because an agent may have reverted the fault after the fleet switched
+    ledgers. The agent does not need the old ledger for that: it can find the fault from a watchdog record, or from an
+    annotation or tag on the target.
     """
     if not IntentData.of(intent).is_held or intent.embedded != context.loaded.settings.platforms.embedded:
         return False

@@ -51,8 +51,8 @@ WITHOUT_SUMMER_TIME = re.compile(r"EST|MST|(?:Etc/)?GMT[+-][1-9]\d?")
 def setting_questions(loaded: LoadedConfig, blackouts: BlackoutGuard, now: datetime) -> Iterator[Evidence]:
     """Yield a warning, with its line number, for each setting that is valid but probably a mistake.
 
-    If a yearly blackout starts on an ambiguous date such as ``01-06``, also report it as "06 January", so that the user
-    can spot a swapped day and month.
+    If a yearly blackout starts on an ambiguous date such as ``01-06``, also report how the date was interpreted ("06
+    January"), so that the user can spot a swapped day and month.
     """
     odd_settings = (
         *_about_zones(loaded),
@@ -75,8 +75,8 @@ def target_questions(
     """Compare the settings with the targets that actually exist, and yield warnings about likely mistakes.
 
     Warn if some or all of a monkey's runs would inject nothing, because the monkey finds no target, a percentage rounds
-    down to zero, or the monkey runs more often than the cooldown allows. Also warn if `notices` names an owner who owns
-    none of the targets or ``watched`` workloads.
+    down to zero, or the monkey runs more often than the cooldown allows. Also warn if the notification settings
+    (`notices`) name an owner that does not match any target or ``watched`` workload.
     """
     number_of = {section.name: number for number, section in enumerate(loaded.settings.monkeys)}
     all_found, is_complete = list(watched), True

@@ -102,7 +102,8 @@ class Responder(Value):
         """Record the rollback in the ledger before it starts, and return the plan to carry out.
 
         Each rollout is normally rolled back only once. The exception is an aborted Argo Rollout that is retried and
-        fails again: the returned plan aborts it again, but does not call the webhook a second time.
+        fails again: the returned plan aborts it again, but does not call the configured webhook (``immune.hook``) a
+        second time.
 
         Raises:
             AlreadyThere: the plan has run before and must not be repeated.

@@ -210,7 +210,7 @@ class ImmuneSystem(Struct):
     # Measuring and responding
 
     def _measure(self, watch: Watch) -> bool:
-        """Run the probes once, and limit the damage if the steady state was violated.
+        """Run the probes once, and handle any steady-state violation (see ``_react``).
 
         Return True if ``watch`` has finished and needs no further measurements.
         """

@@ -38,8 +38,8 @@ class Watch(Struct):
     - ``was_good``: whether the steady state held before the rollout. If None, it is determined from the first samples.
     - ``progress``: the rollout's latest state, which is no longer updated once the rollout completes.
     - ``most_serving``: the highest number of new pods that were ready at the same time.
-    - ``gap_ends``: when the expected downtime must be over. Some rollout strategies, such as ``Recreate``, stop all old
-      pods before a new one is ready.
+    - ``gap_ends``: the deadline for any expected downtime to end. Some rollout strategies, such as ``Recreate``, stop
+      all old pods before a new one is ready.
     """
 
     record: SteadyStateRecord

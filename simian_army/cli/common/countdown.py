@@ -22,7 +22,9 @@ REPEAT = 300.0
 
 
 class Countdown(Struct):
-    """Shows a live countdown on a terminal. Without a terminal, it prints plain progress lines with ``say``.
+    """Shows a live countdown on a terminal.
+
+    If there is no terminal, plain progress lines are passed to the ``say`` callback instead.
 
     - ``zone``: the time zone for displayed times.
     - ``_wait``: what the command is currently waiting for.

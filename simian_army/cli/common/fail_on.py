@@ -22,7 +22,7 @@ class FailOn(StrEnum):
     """The values of ``--fail-on``: extra conditions that make the command fail.
 
     - ``UNANALYSED``: fail if an earlier failure of the same test still needs `simian analyse`.
-    - ``NOT_TESTED``: fail in that case, and also if nothing was tested.
+    - ``NOT_TESTED``: like ``UNANALYSED``, but also fail if nothing was tested.
     """
 
     UNANALYSED = "unanalysed"

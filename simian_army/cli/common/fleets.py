@@ -53,8 +53,9 @@ def is_several(paths: Sequence[Path]) -> bool:
 def for_each_fleet(paths: Sequence[Path], act: Callable[[Path], FleetResult], failure: str, *, as_json: bool) -> int:
     """Call ``act`` with each fleet's configuration file in parallel, and return the worst exit code.
 
-    Each fleet gets a result line, followed by anything that ``act`` printed. JSON output gets a ``config_file`` field.
-    If any fleets failed, a final line lists them; ``failure`` is the start of that line, such as "not halted".
+    Print a result line for each fleet, followed by any output from ``act``. In JSON output, a ``config_file`` field
+    identifies the fleet. If any fleets failed, a final line lists them; ``failure`` is the start of that line, such as
+    "not halted".
     """
     files = config_files(paths)
     printed = {file: output.Captured([], []) for file in files}

@@ -27,7 +27,10 @@ from simian_army.gameday.running_steps import POLL_INTERVAL
 from simian_army.results.model import INTERRUPTED, result
 
 KEYS: Mapping[str, str] = {PAUSE: "p", GO_ON: "c", SKIP: "s", REPEAT: "r", STOP: "stop"}
-"""The text to type for each command. If the game day is waiting for the user, just pressing Enter also continues it."""
+"""The keyboard input for each game day command.
+
+If the game day is waiting for the user, pressing Enter alone has the same effect as ``c`` (continue).
+"""
 
 HOW_TO_TYPE = "Type p (pause), c (continue), s (skip), r (repeat) or stop, then press Enter"
 

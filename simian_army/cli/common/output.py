@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from simian_army.core.events import AuditEvent
 
 TITLE_WIDTH = 9
-"""Width of the titles in `section`."""
+"""The width, in characters, of the left margin in which ``section()`` prints its title."""
 
 GAP = "  "
 NARROW = 32
@@ -198,7 +198,7 @@ def remedy(text: str, lead: str, indent: int) -> None:
 
 
 def _removes_opt_out(shell_command: str) -> bool:
-    """Return True if a command removes an opt-out, which the target's owner set on purpose."""
+    """Return True if a shell command would override an owner's choice by removing a target's opt-out."""
     is_untagged = " delete-tags " in shell_command and "/opt-out" in shell_command
     return is_untagged or shell_command.endswith("/opt-out-")
 

@@ -77,7 +77,11 @@ def read_last_run(context: Context, *, is_led: bool) -> LastRun | None:
 
 
 def read_last_rollout(context: Context, *, is_led: bool) -> LastRun | None:
-    """Return the result of the latest rollout that the agent monitored in the last 24 hours, if any."""
+    """Return the result of the latest rollout that the agent monitored in the last 24 hours, if any.
+
+    ``is_led`` is True if the fleet has a leader. Without a leader, the rollout is never reported as still being
+    monitored.
+    """
     now, ledger = context.clock.now(), context.ledger
     first = ledger.first_seq(now - timedelta(days=1))
     seen = ledger.with_key(f"{ROLLOUT}/", after=first - 1) if first else ()

@@ -55,7 +55,9 @@ class ShownDay(Value):
 
 
 def read_day(context: Context, day_id: str, *, is_led: bool | None) -> ShownDay | None:
-    """Return the game day with this id; None if there is none.
+    """Return the game day with this ID, or None if it does not exist.
+
+    ``is_led`` indicates whether the process that runs the game day is alive, and is None if that is unknown.
 
     Raises:
         LedgerError: the ledger cannot be read.

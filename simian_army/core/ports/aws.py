@@ -119,7 +119,10 @@ class AwsPort(Protocol):
         ...
 
     def schedule_start(self, target: Target, mark: Mark) -> None:
-        """Create an AWS schedule that starts the instance shortly after the deadline in the fault's ``mark``."""
+        """Create an AWS schedule that restarts the stopped instance shortly after the fault is due to end.
+
+        The end time is read from ``mark``, the fault's signed record.
+        """
         ...
 
     def cancel_start(self, target: Target, mark: Mark) -> bool:

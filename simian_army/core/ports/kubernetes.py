@@ -254,7 +254,10 @@ class KubernetesResiliencePort(KubernetesCreatePort, KubernetesServicePort, Prot
         ...
 
     def config_maps(self, scope: str) -> Mapping[str, Json]:
-        """Return the data of each ConfigMap in a namespace, by name; empty if searching ConfigMaps is not enabled."""
+        """Return the data of each ConfigMap in a namespace, keyed by the ConfigMap's name.
+
+        The result is empty unless the ``search_configmaps`` setting is enabled.
+        """
         ...
 
     def missing_permissions(

@@ -229,10 +229,12 @@ _TOLERANCE = 1e-6  # the server stores toxicity as a 32-bit float
 
 
 def validated(toxic: Json) -> dict[str, Any]:
-    """Return the toxic with `type`, `stream`, `toxicity` and all `attributes`, filling in the server's defaults.
+    """Validate a toxic, and return a copy with any missing fields set to the server's defaults.
+
+    The result always has `type`, `stream`, `toxicity` and all `attributes`. Validation is stricter than on the server.
 
     Raises:
-        Refused: a value is invalid, even if the server would accept it; the message says what is allowed.
+        Refused: a value is invalid. The message lists the allowed values.
     """
     unknown = sorted(set(toxic) - {"type", "stream", "toxicity", "attributes"})
     if unknown:

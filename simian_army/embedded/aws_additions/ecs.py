@@ -150,7 +150,8 @@ class Ecs(Addition):
     def _cluster(self, request: AwsRequest, batch: str = "", most: int = _PAGE) -> str:
         """Return the ARN of the request's cluster.
 
-        Also check that the request parameter named by ``batch`` has at most ``most`` items.
+        ``batch`` is the name of a list parameter in the request. Raise an error if that list has more than ``most``
+        items.
         """
         if len(request.params.get(batch, ())) > most:
             raise AwsError("InvalidParameterException", f"{batch} can have at most {most} items.")

@@ -75,7 +75,10 @@ class Fis(Addition):
         return {"experiment": self.experiments[started["id"]]}
 
     def get_experiment(self, request: AwsRequest) -> Body:
-        """Return an experiment, first advancing it through transient states unless ``is_slow`` is set."""
+        """Return an experiment.
+
+        Unless ``is_slow`` is set, the experiment first moves past any transient states, such as ``initiating``.
+        """
         experiment = self._named(request.params["id"])
         while not self.is_slow and experiment["state"]["status"] in _NEXT:
             self.advance(experiment)

@@ -31,7 +31,7 @@ LISTS = READS | {
 }
 WRITES = READS | {"dryRun", "fieldManager", "fieldValidation"}
 DELETES = READS | {"dryRun", "gracePeriodSeconds", "propagationPolicy", "orphanDependents"}
-"""The query parameters that a delete request accepts. The sets above cover the other types of request."""
+"""The query parameters that a delete request accepts."""
 
 PROPAGATIONS = ("", "Background")
 

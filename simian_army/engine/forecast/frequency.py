@@ -70,9 +70,9 @@ class FrequencyEstimate(Struct):
     def add_refused(self, checked_fault: CheckedFault) -> None:
         """Record a denied fault, and note whether the denial is permanent.
 
-        A denial is permanent if its guard is not in ``self.temporary``, or if it needs a manual fix such as adding
-        replicas. A group with a permanent denial is left out of the estimate, unless the forecast has another fault
-        planned for it.
+        ``self.temporary`` lists the guards whose denials clear over time. A denial is permanent if it comes from any
+        other guard, or needs a manual fix such as adding replicas. A group with a permanent denial is left out of the
+        estimate, unless the forecast has another fault planned for it.
         """
         self._tried.add(group_label(checked_fault.fault.target))
         for verdict in denials(checked_fault.verdicts):

@@ -26,7 +26,7 @@ CORRECT_LABELS = Fix(
 
 
 class PaceCheck(Value):
-    """Deny faults on groups (such as Deployments) that are not due for a fault in this run.
+    """Deny faults on a group (such as a Deployment) that is not due for a fault in this run.
 
     The monkey's `each_group` setting controls how often a group is selected. ``members`` are the group's eligible
     targets.
@@ -58,7 +58,9 @@ class PaceCheck(Value):
 
 
 class EmptyModeCheck(Value):
-    """Deny faults in scheduled runs if the monkey's ``mode`` rounds down to zero targets, as 10% of 6 pods does.
+    """Deny faults in scheduled runs if the monkey's ``mode`` setting would select no targets.
+
+    This can happen because percentages are rounded down. For example, 10% of 6 pods is 0 pods.
 
     An immediate manual run is still allowed, because the user can choose the target with `--target`.
     """
@@ -119,7 +121,8 @@ def pace_checks(entry: ConfiguredMonkey, run: Run, pacing: Pacing, members: Sequ
 def mode_checks(entry: ConfiguredMonkey, eligible: Sequence[Target], target: Target, now: datetime) -> Sequence[Guard]:
     """Return a check that denies scheduled faults if the monkey's ``mode`` can never select a target.
 
-    For example, 10% of 6 pods rounds down to zero. The result is empty if the mode can select a target.
+    For example, a mode that selects 10% of 6 pods selects none, because the count is rounded down. If the mode can
+    select a target, return an empty tuple.
     """
     members = [other for other in eligible if selection_group_of(other) == selection_group_of(target)]
     considered = eligible if pace_of(entry, members) is None else members

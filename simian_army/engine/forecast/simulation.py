@@ -60,7 +60,7 @@ class HeldTargetGuard(Value):
     simulated_ledger: SimulatedLedger
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny if a run has an active fault on the target."""
+        """Deny the fault if its target already has an active fault."""
         run = self.simulated_ledger.holder(scene.fault.target.id)
         reason = f"the target already has an active fault from run {run}" if run else "the target has no active fault"
         return Verdict(self.name, not run, reason)

@@ -67,7 +67,7 @@ def expect_free(port: AwsPort, fault: Fault) -> dict[str, Any]:
     """Read the target, and check that it exists and has no other fault.
 
     Raises:
-        Refused: the target does not exist, or is already marked.
+        Refused: the target does not exist, or already has an active fault.
     """
     obj = port.get(fault.target)
     if obj is None:

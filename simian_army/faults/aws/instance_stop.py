@@ -380,7 +380,10 @@ def _refusal(obj: Json) -> str:
 
 
 def _start_failure(obj: Json) -> str:
-    """Return why AWS could not start a stopped instance; empty if it was stopped on purpose."""
+    """Return why an instance failed to start, based on its ``StateReason``.
+
+    Return an empty string if ``StateReason`` shows a deliberate stop rather than a failure.
+    """
     reason = obj.get("StateReason") or {}
     code, message = str(reason.get("Code") or ""), str(reason.get("Message") or "")
     if code in _STOPPED_ON_PURPOSE:

@@ -63,7 +63,7 @@ class HogFault(KubernetesFault):
 
     @staticmethod
     def hog(params: Json) -> Hog:
-        """Return the pod's script and resource limits."""
+        """Return the script and resource limits for the pod that generates the load."""
         raise NotImplementedError
 
     def blast_radius(self, fault: Fault) -> Selector | None:

@@ -54,7 +54,7 @@ class RolloutRestart(MomentaryFault):
         return True
 
     def most_unavailable(self, fault: Fault) -> int:
-        """As many pods as a rollout replaces at a time: `maxUnavailable`, or all pods with the `Recreate` strategy."""
+        """Return the number of pods that a rollout replaces at a time: `maxUnavailable`, or all with `Recreate`."""
         at_once = fault.target.facts.get("at_once")
         if not isinstance(at_once, int):
             raise PlatformError(f"{fault.target}: cannot determine how many pods a rollout replaces at a time")

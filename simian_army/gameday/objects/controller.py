@@ -132,7 +132,7 @@ class Controller(Struct):
                 self._follow(day)
 
     def _follow(self, day: RunningDay) -> None:
-        """Reconcile a running game day, and update its object's status.
+        """Reconcile a running game day, and update the status of its GameDay object in Kubernetes.
 
         Stop the game day if ``_reason_to_stop`` finds a reason, such as a deleted or changed object. Otherwise, pass on
         any command that a user has set in the ``simian-army/order`` annotation.

@@ -34,7 +34,10 @@ LONGEST = 600  # characters of a message
 ABOUT_THE_TARGET = frozenset(
     {NAMESPACE, "opt-in", "blast-radius", "spare-on", "quorum", "budget", "min-age", "controlled", "irreversible"}
 )
-"""The guards whose reasons are safe to show to tenants: they name only the target, its blast radius and limits."""
+"""The guards whose denial reasons are safe to show to a namespace's users.
+
+These reasons mention only the target, its blast radius, and the limits that apply.
+"""
 
 DENIALS: Mapping[str, str] = {
     "blackout": "a blackout is active",

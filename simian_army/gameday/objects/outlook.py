@@ -49,7 +49,7 @@ class Known(Struct):
     def advance(self, now: datetime, following: Callable[[Schedule], datetime | None]) -> None:
         """Update ``next_time``, the time at which the game day is next scheduled to start.
 
-        A time that is overdue by more than ``LATE`` is skipped, and stored in ``missed``.
+        If the scheduled run is overdue by more than ``LATE`` (two minutes), skip it and record its time in ``missed``.
         """
         if self.next_time and now - self.next_time > LATE:
             self.next_time, self.missed = None, self.next_time
@@ -73,8 +73,8 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
     ``last`` comes from the ledger. It is the latest attempt to start this generation of the resource, and ``past`` is
     the resulting status.
 
-    The resource's own ``status`` field never triggers a start. However, it can prevent one, so that a game day does not
-    run again if the ledger is lost.
+    The resource's own ``status`` field never triggers a start. However, if that field shows that the game day has
+    already run, it prevents a repeat even after the ledger is lost.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:

@@ -38,7 +38,7 @@ class HistoryFile(Value):
         """Return the stored history. If the file is missing or empty, return an empty history.
 
         Raises:
-            UsageError: the file is unreadable or is not a history.
+            UsageError: the file is unreadable or is not a valid history file.
         """
         try:
             if not self.path.exists():

@@ -69,7 +69,7 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     If ``naming.release`` is set, or ``groups`` has a generic value such as ``canary``, the old release defaults to the
     one left running after the last comparison. If the new release has no name, one is generated, such as ``release-3``.
 
-    Set ``is_repeated`` if the samples come from the same release as in the last comparison.
+    Set ``is_repeated`` if the new release is the same one that the last comparison measured.
     """
     previous = naming.previous and _in_full(naming.previous, history.releases())
     is_new_a_role, is_old_a_role = _roles(groups)

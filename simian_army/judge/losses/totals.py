@@ -1,7 +1,7 @@
 """Compute each metric's cumulative regression (loss) since the baseline release, and its effect on the verdict.
 
-Absolute changes are summed. Ratios multiply, so their logarithms are summed. Each comparison has an independent error,
-so the margins of error are combined as the square root of the sum of their squares.
+Absolute changes are summed. Relative changes compound, so they are summed as log ratios. Each comparison has an
+independent error, so the margins of error are combined as the square root of the sum of their squares.
 """
 
 from __future__ import annotations

@@ -66,7 +66,7 @@ class CloudWatchMetrics(Value):
         ]
 
     def find_counter(self, query: int) -> str:
-        """Return an empty string, because CloudWatch has no counters that reset."""
+        """Return an empty string, because the check for counters used without ``rate()`` is Prometheus-specific."""
         del query
         return ""
 

@@ -90,7 +90,7 @@ def _match_names(new: Table, old: Table) -> list[dict[str, Sequence[Sample]]]:
 def _common_unit(name: str, samples: Sequence[Sample]) -> Unit:
     """Return the unit to convert a metric's values to: the smallest one in use, such as ``ms`` rather than ``s``.
 
-    An absolute threshold is interpreted in this unit, so choosing the smallest ensures that it is never too lenient.
+    Absolute thresholds are interpreted in this unit, so the smallest unit gives the strictest threshold.
     """
     examples = {sample.unit: sample for sample in reversed(_with_values(samples)) if sample.value or sample.unit.base}
     smallest = min(examples, default=PLAIN)

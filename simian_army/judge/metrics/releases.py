@@ -75,7 +75,7 @@ class Measured(Value):
         return is_series and {*self.affected[name], *self.unaffected[name]} in ({None}, {0})
 
     def hints(self, names: Sequence[str]) -> Iterator[str]:
-        """Yield advice on how to handle missing data, but only for the first of these metrics that has gaps."""
+        """Yield a hint on handling missing data for the first metric in ``names`` that has gaps."""
         for name in (name for name in names if not self.is_idle(name)):
             pair = zip(self.releases, (self.affected[name], self.unaffected[name]), strict=True)
             gaps = [release for release, series in pair if any(value is None for value in series)]

@@ -121,7 +121,7 @@ def pairs(
     if len(found) > MOST:
         most = max(names, key=lambda name: sum(names[pair.query] == name for pair in found))
         count = sum(names[pair.query] == most for pair in found)
-        fix = f"narrow the query {most} ({count} series) with topk(100, ...) or a label matcher"
+        fix = f"narrow the query `{most}` ({count} series) with topk(100, ...) or a label matcher"
         raise UsageError(f"the queries return {len(found)} series, but the limit is {MOST}: {fix}")
     return found
 
@@ -139,10 +139,10 @@ def _labels(name: str, query: str, affected: ByLabels, unaffected: ByLabels) -> 
 
 
 def _is_grouped(query: str, series: Sequence[str]) -> bool:
-    """Return True if every series has labels, and all of them appear in the query's ``by (...)`` clauses.
+    """Return True if the query deliberately splits its result into these series, as ``max by (path)`` does.
 
-    This is the case for ``max by (path)``, for example. Grouping by a label that the query uses to select pods or
-    instances does not count.
+    Every series must have at least one label, and each label must appear in one of the query's ``by (...)`` clauses.
+    Grouping by a label that the query uses to select pods or instances does not count.
     """
     groups = {label.strip() for labels in _BY.findall(query) for label in labels.split(",")}
     groups -= set(_SELECTS_MEMBERS.findall(query))

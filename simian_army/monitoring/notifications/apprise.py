@@ -24,7 +24,9 @@ class AppriseNotifier:
     """
 
     def __init__(self, urls: Sequence[str]) -> None:
-        """Store the URLs. They are validated later, because the library takes a second to import.
+        """Store the notification URLs.
+
+        Full validation is deferred, because Apprise takes a second to import.
 
         Raises:
             ValueError: ``urls`` is not a list of URLs.

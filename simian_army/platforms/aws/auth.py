@@ -76,7 +76,7 @@ class Login:
     ``root`` is the login from which the role is assumed. ``load_session`` reloads the credentials.
 
     Clients are created on first use, one for reads and one for writes in each service and region. Clients are
-    thread-safe; the session is not, so it is used under the lock.
+    thread-safe; the session is not, so ``_lock`` protects it.
     """
 
     settings: AwsSettings

@@ -37,8 +37,9 @@ def service_health(cluster: ecs.Cluster, name: str) -> Health:
 def _passing(tasks: Sequence[Json]) -> list[Json]:
     """Return the tasks that are running, are meant to keep running, and pass their container health checks.
 
-    The health status ``UNKNOWN`` means either that there is no health check or that the check has no result yet. A
-    health check is assumed to exist if another task with the same task definition has a result.
+    The health status ``UNKNOWN`` means either that there is no health check or that the check has no result yet. A task
+    with this status counts as passing, unless another task with the same task definition has a result, which shows that
+    a health check exists.
     """
     checked = {task["taskDefinitionArn"] for task in tasks if task.get("healthStatus") in _CHECKED}
     return [

@@ -68,7 +68,7 @@ def _count_wanted(capacity: int, weights: Mapping[str, int]) -> int:
 
 
 def _missing_processes(obj: Json) -> list[str]:
-    """Return a list of problems, which is empty unless the Auto Scaling group's Launch process is suspended."""
+    """Return a list with one error if the Auto Scaling group's Launch process is suspended, otherwise ``[]``."""
     return (
         ["the group cannot launch instances, because its Launch process is suspended"]
         if "Launch" in facts.suspended(obj)

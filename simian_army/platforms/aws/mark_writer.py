@@ -19,7 +19,10 @@ from simian_army.platforms.aws.groups import Arn
 from simian_army.platforms.aws.resources import RESOURCES
 
 MAX_READS = 5
-"""The maximum number of attempts to read back a fault's new mark. AWS tags are eventually consistent."""
+"""The maximum number of attempts to verify that a fault's tags were written.
+
+Retries are needed because AWS tags are eventually consistent.
+"""
 
 PAUSE = 0.4
 """The delay between attempts to read back a fault's newly written tags, in seconds."""

@@ -26,9 +26,9 @@ class AwsSettings:
     - ``group_tag``: the tag used to group instances that are not in an Auto Scaling group.
     - ``page_size``: the number of objects per page of a list.
     - ``connect``, ``timeout``: the connect and read timeouts of each request, in seconds.
-    - ``min_size``: whether faults must leave a group with at least its MinSize.
-    - ``marked``: the kinds of target on which the configured faults leave marks. Instances and Auto Scaling groups
-      are always searched for marks.
+    - ``min_size``: if true, faults must not take an Auto Scaling group below its MinSize.
+    - ``marked``: the kinds of target to search for marks (signed records of active faults), based on the configured
+      faults. Instances and Auto Scaling groups are always searched.
     - ``fleet``, ``key``: the name and key used to sign marks.
     """
 

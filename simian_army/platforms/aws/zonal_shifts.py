@@ -27,8 +27,8 @@ FAULT = "zone-shift"
 SHIFTS = "zonal-shift"
 """The resource kind that represents zonal shifts.
 
-A fault that starts zonal shifts includes this kind in its ``other_marked_kinds`` option, so that any shifts left behind
-by a crash are found.
+A fault that starts zonal shifts must list this kind in ``other_marked_kinds``, which tells crash recovery to search for
+leftover shifts.
 """
 
 _PREFIX = "simian-army"

@@ -130,7 +130,7 @@ def _closest_kind(kind: str) -> str:
 
 
 def _same_word(name: str, content: Json) -> str:
-    """Return a hint if ``content`` has the field ``name`` in the wrong case, such as ``Kind`` for ``kind``."""
+    """Return a hint if ``content`` capitalises the field ``name`` incorrectly (``Kind`` instead of ``kind``)."""
     found = next((key for key in content if str(key).lower() == name), None)
     return f"field names are case-sensitive, so rename {found} to {name}" if found else ""
 

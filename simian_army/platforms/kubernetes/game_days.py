@@ -69,8 +69,8 @@ class GameDayObjects(Value):
     def list(self, most: int) -> Listing:
         """List the GameDay resources, up to a limit for each namespace.
 
-        Once ``most`` GameDays have been collected from a namespace, only new or edited ones (whose status is missing or
-        out of date) are added, up to a total of ``2 * most``.
+        Each namespace contributes up to ``most`` GameDays. Beyond that, only new or edited ones (whose status is
+        missing or out of date) are added, up to a total of ``2 * most``.
         """
         scopes, counts, kept = Scopes((self.namespaces,)), Counter[str](), Counter[str]()
         seen, errors = set[str](), list[str]()

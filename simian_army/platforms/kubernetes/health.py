@@ -110,7 +110,7 @@ class CustomHealth(Value):
     workload: Json = NOTHING
 
     def with_floors(self, limits: Sequence[Limit], target: Target) -> Health:
-        """Return the workload's health with ``floors`` filled in.
+        """Return the workload's health, including the lower limits on its pod count (``floors``).
 
         Each floor states how many pods the workload can lose without violating a PodDisruptionBudget or an autoscaler's
         minimum.

@@ -33,7 +33,7 @@ from simian_army.platforms.kubernetes.request import FEW, Call
 from simian_army.platforms.kubernetes.settings import PAGE_SIZE
 
 AT_ONCE = 3
-"""The maximum number of concurrent requests in one search."""
+"""The maximum number of concurrent Kubernetes API requests in one search or check."""
 
 METADATA_PAGE_SIZE = 2000
 """The default page size for list requests that fetch only metadata.

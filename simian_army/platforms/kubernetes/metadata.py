@@ -104,7 +104,7 @@ class SharedLabels:
         self._scopes: dict[str, str] = {}
 
     def share(self, entry: Entry) -> None:
-        """Replace the entry's labels and owner references with equal copies shared by other entries, to save memory."""
+        """Intern the entry's labels and owner references, so that identical values are stored only once."""
         meta = entry.metadata
         if meta.labels:
             meta.labels = self._labels.setdefault(tuple(meta.labels.items()), meta.labels)

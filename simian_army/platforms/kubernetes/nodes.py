@@ -186,7 +186,8 @@ class Nodes(Struct):
     def open_to(self, needs: NodeNeeds, zones: Collection[str]) -> tuple[frozenset[str], frozenset[str]]:
         """Return the names and the zones of the nodes that can run pods with the scheduling requirements ``needs``.
 
-        ``zones`` lists the zones in which those pods run now (see ``NodeNeeds.allow``).
+        ``zones`` lists the zones in which those pods run now. Pods that have their own volumes cannot move to other
+        zones.
         """
         key = repr((needs, sorted(zones) if needs.has_volumes else ()))
         if key not in self._open:

@@ -22,7 +22,11 @@ _MAX_OWNERS = 8
 
 
 class Owner(Value):
-    """An object's owner. ``labels`` is None if the owner is unreadable, and ``above`` refers to the next owner up."""
+    """The owner of a Kubernetes object, such as a pod's ReplicaSet.
+
+    ``labels`` is None if the owner could not be read. ``above`` refers to the owner's parent, such as the ReplicaSet's
+    Deployment.
+    """
 
     ref: OwnerRef
     labels: Mapping[str, str] | None
@@ -88,14 +92,15 @@ class Owners(Struct):
 
         - Many namespaces are needed.
         - We do not know which namespaces the cluster has.
-        - ``self.wide`` is set, and at least half of the namespaces are needed. This does not apply when we fetch full
-          objects (``whole``), because separate requests let us parse one response while the others are still arriving.
+        - At least half of the namespaces are needed, and cluster-wide requests are enabled (``self.wide``). This does
+          not apply when we fetch full objects (``whole``), because separate requests let us parse one response while
+          the others are still arriving.
         """
         most = self.wide and not whole and namespaces * 2 >= len(self._namespaces)
         return most or namespaces > self.bulk.lists.separate or not self._namespaces
 
     def family(self, meta: Meta) -> Family:
-        """Return the owners of an object that was passed to ``learn``."""
+        """Return an object's owners, which must already have been loaded by calling ``learn``."""
         ref = meta.controller()
         key = (meta.namespace, ref.uid if ref else "")
         if key not in self._families:

@@ -1,4 +1,4 @@
-"""Compute the RBAC permissions that Simian Army needs in a cluster, from its configuration.
+"""Compute the RBAC permissions that Simian Army needs for a given configuration.
 
 Three programs need them: the agent; the watchdog, which reverts faults if the agent dies; and ``simian leave``, which
 uninstalls both.
@@ -12,8 +12,8 @@ Tests also use a real API server's audit log to find missing or unused permissio
 The agent can always list nodes and pods, so that it can find and revert faults that were injected under an earlier
 configuration.
 
-Reading the fleet's signing key needs no permission, because the chart passes the key in an environment variable. (A
-mounted Secret file would be group-readable.)
+Reading the fleet's signing key needs no permission, because the chart passes the key in an environment variable. The
+chart does not mount the key as a Secret volume, because the file would be group-readable.
 """
 
 from __future__ import annotations
@@ -148,10 +148,10 @@ READ_FOR: Mapping[str, frozenset[str]] = {
     "scaled": frozenset({AUTOSCALERS}),
     "served": frozenset({SERVICES}),
 }
-"""Some RBAC permissions are needed only to read extra data about a target, such as its PodDisruptionBudgets.
+"""Maps each permission condition to the ``Target.facts`` keys that enable it.
 
-Each key here is a ``when`` condition in ``TABLE``, and each value is a set of keys in ``Target.facts``. A permission
-with that condition is required if a selector requests any of those facts.
+Some RBAC permissions in ``TABLE`` are needed only to read extra data about a target, such as its PodDisruptionBudgets.
+Such a permission is required only if a selector requests one of the facts listed here for its ``when`` condition.
 """
 
 
@@ -218,7 +218,8 @@ class PermissionRow(Value):
     - ``around``: the configured namespaces, or all namespaces if a fault may affect pods anywhere in the cluster.
     - ``stopped``: the configured namespaces, or all namespaces if a fault may stop pods anywhere in the cluster.
     - ``cluster``: cluster-wide.
-    - ``lease``, ``halt``, ``records``, ``home``: the namespaces of our own objects.
+    - ``lease``, ``halt``, ``records``, ``home``: the namespace of Simian Army's own Lease, halt ConfigMap, watchdog
+      records or pods, respectively.
 
     ``names`` selects the rule's ``resourceNames``:
 

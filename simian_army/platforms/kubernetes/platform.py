@@ -75,7 +75,8 @@ LONGEST_LOG_LINE = 10_000
 MARGIN = 2.0
 """A safety margin, in seconds, that keeps a write from finishing after this agent's leader lease has expired.
 
-``may_go_on`` requires the time left on the lease to cover the request timeout plus this margin.
+``Kubernetes.may_go_on`` allows another write only if the time left on the lease is at least the request timeout plus
+this margin.
 """
 
 

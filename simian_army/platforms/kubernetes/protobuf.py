@@ -1,6 +1,7 @@
 """Decode object metadata from protobuf, which the API server encodes four times as fast as JSON.
 
-Fields that are not listed here are skipped, notably managedFields, which makes up most of a response.
+Only the fields that Simian Army needs are decoded. In particular, the decoder skips ``managedFields``, which makes up
+most of a response.
 """
 
 from __future__ import annotations

@@ -81,7 +81,8 @@ class ClusterSettings(Value):
     - ``proxy_pods``: how faults run proxy pods.
     - ``webhooks``: whether guards need the Services that the API server itself calls.
     - ``pressure``: whether guards need the conditions of nodes.
-    - ``rollouts``: whether to monitor rollouts for regressions. ``rollback``: whether harmful ones may be rolled back.
+    - ``rollouts``: whether to monitor rollouts for regressions. ``rollback``: whether harmful rollouts may be rolled
+      back.
     - ``revisions``: whether earlier revisions of workloads are read.
     - ``reports``: whether findings are written as PolicyReport objects.
     - ``policies``: whether guards read the policy reports of other tools.

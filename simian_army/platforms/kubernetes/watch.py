@@ -161,7 +161,7 @@ class Copies:
         """List all objects and cache the result.
 
         Raises:
-            Forbidden, PlatformError: the list is not complete.
+            Forbidden, PlatformError: the full list could not be fetched.
         """
         # Read the version before listing, so that a watch from it cannot miss a change made during the list.
         now, version = self._now(), current_version(self.lists, call)

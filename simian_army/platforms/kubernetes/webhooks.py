@@ -76,7 +76,7 @@ _pages = msgspec.json.Decoder(_Page)  # created here: msgspec crashes if two thr
 class WebhookServices(Struct):
     """Finds the Services that the API server calls, such as admission webhooks. Thread-safe.
 
-    Requests are not retried: a guard cannot wait for retries, and the next check tries again.
+    Failed requests are not retried until the next safety check, because a guard must decide quickly.
 
     Raises (every method): Forbidden, PlatformError.
     """

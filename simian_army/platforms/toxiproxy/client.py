@@ -160,7 +160,7 @@ class QuotedName(str):
 
 
 def bind_library(client: ToxiproxyClient) -> Any:
-    """Return a ``toxiproxy.Toxiproxy`` object. It and its proxy objects send all requests through ``client``.
+    """Return a ``toxiproxy.Toxiproxy`` object that sends all requests through ``client``, as do its proxies.
 
     The toxiproxy library normally uses one global ``APIConsumer``, and so supports only one host and port. Instead of
     patching the library, this function copies its methods and makes the copies use ``client``.

@@ -154,7 +154,7 @@ class ProxyServer:
         self._compare(name, proxy, wanted)
 
     def remove(self, name: str, toxic_name: str) -> bool:
-        """Remove all toxics named ``toxic_name``, with any numeric suffix, and verify that they are gone.
+        """Remove a proxy's toxics named ``toxic_name`` (ignoring numeric suffixes), and verify that they are gone.
 
         Return False if there were none.
 

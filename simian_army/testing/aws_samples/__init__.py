@@ -1,4 +1,7 @@
-"""Sample resources for ``CloudWorld``, which itself creates only plain instances and Auto Scaling groups."""
+"""Additional sample resources for ``CloudWorld``, the AWS test environment.
+
+On its own, ``CloudWorld`` creates only plain instances and Auto Scaling groups.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +44,10 @@ class Samples(ABC):
         """Delete the target, if it exists, and the resources that were created for it."""
 
     def marks(self) -> Sequence[tuple[str, str]]:
-        """Return ``(object name, run ID)`` for each active fault that is not marked by tags, such as a zonal shift."""
+        """Return ``(object name, run ID)`` for each active fault that is not recorded in AWS tags.
+
+        A zonal shift is an example of such a fault.
+        """
         return ()
 
     def change(self, target: Target) -> None:  # noqa: B027 - optional for momentary faults

@@ -57,7 +57,10 @@ class Clusters(_Tagged):
 
 
 class MultiAzInstances(_Tagged):
-    """PostgreSQL instances in zone a, each with a standby in zone b."""
+    """Sample Multi-AZ RDS instances that run PostgreSQL.
+
+    Each has its primary in availability zone ``a`` and its standby in zone ``b``.
+    """
 
     kind: ClassVar[str] = "database"
 

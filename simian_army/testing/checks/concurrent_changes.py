@@ -13,7 +13,10 @@ from simian_army.testing.lifecycle import FaultHarness, expect, expect_unchanged
 
 
 def check_changed_meanwhile(harness: FaultHarness) -> None:
-    """If another writer changes the same field, the revert keeps that change, reports it and removes the mark."""
+    """If another writer changes a field that the fault set, the revert keeps and reports that change.
+
+    The revert must still remove the fault's mark.
+    """
     fault, mark = harness.struck()
     usual_detail = harness.revert(fault, mark).detail
     held = _inject(harness)

@@ -26,10 +26,10 @@ def check_crash_points(harness: FaultHarness) -> None:
 
 
 def check_timeouts(harness: FaultHarness) -> None:
-    """The fault handles a timeout or a platform outage during any call.
+    """The fault handles a timeout or an outage during any call to the platform.
 
-    It raises only `simian_army` errors, does not retry forever, and can be reverted later. It raises `Refused`,
-    `Conflict`, `Gone` or `Forbidden` only if nothing was changed.
+    The fault must raise only `simian_army` errors, must not retry forever, and must still be revertible afterwards. It
+    may raise `Refused`, `Conflict`, `Gone` or `Forbidden` only if nothing was changed.
     """
     list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_preparing))
     list(_fail_at_each_call(harness, _LOST_ANSWERS, _lose_answer_while_observing))
@@ -138,7 +138,8 @@ def _result_or_error(method: Callable[[], object], doing: str, watcher: CallWatc
     """Return the method's result, or the SimianError that it raises.
 
     Raises:
-        Nonconformity: the method raises any other exception, or exceeds the call limit.
+        Nonconformity: the method raises any other exception, or keeps retrying until it has made more than
+            ``MAX_CALLS`` calls to the platform.
     """
     try:
         return method()

@@ -63,8 +63,8 @@ def check_json(harness: FaultHarness) -> None:
 def check_permissions(harness: FaultHarness) -> None:
     """The declared permissions exactly match those used across all test cases.
 
-    `permissions` covers the whole fault, but need not include read access to targets. `revert_permissions` covers the
-    revert.
+    The fault kind's `permissions` must list the permissions used throughout the fault's lifecycle, but may omit read
+    access to targets. Its `revert_permissions` must list those that the revert uses.
     """
     kind, always_granted = harness.kind(), {*harness.world.always()}
     used, used_by_reverts = _used_permissions(harness)

@@ -27,7 +27,8 @@ def check_prepare(harness: FaultHarness) -> None:
 def check_write_ahead(harness: FaultHarness) -> None:
     """A new process can revert the fault from its stored undo data.
 
-    Either source must be enough on its own: the JSON result of `prepare`, or the target's mark (an annotation or tag).
+    The data is stored twice: as the JSON result of `prepare`, and in the target's mark (an annotation or tag). Each
+    copy must be sufficient on its own.
     """
     for source in ("record", "mark"):
         fault, before = harness.prepared(), harness.world.look()

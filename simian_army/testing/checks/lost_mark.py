@@ -14,7 +14,7 @@ from simian_army.testing.lifecycle import FaultHarness
 
 
 def check_mark_lost(harness: FaultHarness) -> None:
-    """If the fault's mark is removed from the target, the revert must either undo the fault or report failure.
+    """If the fault's annotation or tag is removed, the revert must either undo the fault or report failure.
 
     A violation produces only a warning.
     """

@@ -14,7 +14,7 @@ from simian_army.testing.world import HasOtherPlaces, OtherPlace
 
 
 def check_other_place(harness: FaultHarness) -> None:
-    """A revert changes nothing in the wrong cluster, account, region or server.
+    """A revert must not change anything in the wrong cluster, account, region or server.
 
     An agent may connect to the wrong one after a crash. The revert must not falsely report success, and must still work
     once the agent is connected correctly.

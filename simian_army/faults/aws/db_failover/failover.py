@@ -1,7 +1,7 @@
 """Shared code for database and cache failovers.
 
-This module defines the base class for failovers, the risks that can be listed in the ``accept`` parameter, and the type
-that represents an AWS event.
+This module defines the base class for failovers, the risks that a user can allow with the fault's ``accept`` parameter,
+and the type that represents an AWS event.
 """
 
 from __future__ import annotations
@@ -77,13 +77,14 @@ class Failover(ABC):
     def not_yet(detail: str, *, is_untouched: bool) -> Evidence:
         """Build the result for a failover that is still pending, meaning that the primary has not changed yet.
 
-        ``is_untouched`` is True if the database or cache shows no sign that a failover has started since ``prepare``.
+        ``is_untouched`` is True if the database or cache shows no sign that a failover has started since ``prepare()``
+        recorded its original state.
         """
         return Evidence(holds=False, detail=detail, facts={UNTOUCHED: is_untouched}, under_way=True)
 
     @staticmethod
     def pending_risks(restarts: Sequence[str], maintenance: Iterable[str]) -> dict[str, str]:
-        """Return the risks from parameter changes that are pending a reboot, and from scheduled maintenance."""
+        """Describe the risks of failing over while parameter changes await a reboot or maintenance is pending."""
         risks = {}
         if names := ", ".join(restarts):
             risks[PARAMETERS] = f"parameter changes on {names} are pending a reboot, and the failover may apply them"

@@ -83,7 +83,10 @@ class DbFailover(MomentaryFault):
         return {**plan.before, "accepted": list(plan.risks.values())}
 
     def warnings(self, fault: Fault) -> Sequence[str]:
-        """Return a warning for each risk that the user has accepted. For a cache, also warn that writes may be lost."""
+        """Return a warning for each detected failover risk that the user allowed with the ``accept`` parameter.
+
+        For an ElastiCache target, also warn that writes may be lost.
+        """
         return [*(fault.undo or {}).get("accepted", ()), *([_LOSES_WRITES] if fault.target.kind == CACHE else [])]
 
     def inject(self, fault: Fault, mark: Mark) -> None:

@@ -84,9 +84,9 @@ class Experiment(Value):
     def ending(self, deadline: datetime | None = None) -> tuple[str, str]:
         """Return how the experiment ended, as ``(ending, note)``. Both are empty while it is still running.
 
-        ``ending`` is a value for ``Evidence.ending``, such as ``ABORTED``, and ``note`` is text to append to the
-        message. An experiment that was stopped at the fault's ``deadline`` is not considered aborted, as long as all of
-        its actions had started.
+        ``ending`` is a value for ``Evidence.ending``, such as ``ABORTED``, and ``note`` is extra detail to append to
+        the experiment's status message. An experiment that was stopped at the fault's ``deadline`` is not considered
+        aborted, as long as all of its actions had started.
         """
         status, ended = self.status, moment(self.described.get("endTime"))
         if status in (*STARTING, "running"):

@@ -258,7 +258,9 @@ class ZoneShift(Value):
 
 
 def _second_zone(zone: str, shifts: Sequence[Shift]) -> str:
-    """Describe any Simian Army shift that moves traffic away from a zone other than ``zone``; empty if there is none.
+    """Return an error message if another fault is shifting traffic away from a zone other than ``zone``.
+
+    Otherwise, return an empty string.
 
     Two faults that start at the same time cannot detect each other, so this check is repeated during the fault.
     """

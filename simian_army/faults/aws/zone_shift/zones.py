@@ -82,7 +82,7 @@ class ZoneChoice(Value):
         ``last_left`` maps each zone ID to the time of the last shift away from that zone.
 
         Raises:
-            Refused: the target cannot tolerate the loss of any zone.
+            Refused: there is no zone that the target can safely lose.
         """
         objections = {zone: self._objection(zone) for zone in self.zones}
         possible = [zone for zone in self.zones if not objections[zone]]

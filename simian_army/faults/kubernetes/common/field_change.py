@@ -156,7 +156,7 @@ class SettingFault(FieldFault):
 
 
 def change_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldChange) -> None:
-    """Change the field and mark the target in one write.
+    """Change the field and add the fault's marker annotation to the target, in a single patch.
 
     The field's ownership in ``managedFields`` is preserved, so that the next Helm release or server-side apply does not
     hit a conflict.

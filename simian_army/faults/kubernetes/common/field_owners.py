@@ -49,10 +49,10 @@ def restore_owners(port: KubernetesPort, target: Target, path: Path, owners: Seq
 
 
 def restore_all_owners(port: KubernetesPort, target: Target, path: Path, earlier: Json) -> str:
-    """Transfer the fields that we own below ``path`` back to the managers that owned them in ``earlier``.
+    """Restore the previous field managers of the fields under ``path`` that Simian Army now manages.
 
-    ``earlier`` is an older copy of the object. Fields that have been added since then go to the manager that owned the
-    most fields below ``path``. Return an error message, or an empty string on success.
+    The previous managers are read from ``earlier``, an older copy of the object. Fields that have been added since then
+    go to the manager that owned the most fields below ``path``. Return an error message, or an empty string on success.
 
     Raises:
         PlatformError: the result is unknown.
@@ -106,10 +106,10 @@ def _restored_entries(obj: Json, path: Path, owners: Sequence[Owner]) -> list[di
 
 
 def _entries_as_before(obj: Json, path: Path, earlier: Json) -> list[dict[str, Any]] | None:
-    """Build a ``managedFields`` list in which our fields under ``path`` are reassigned to their previous managers.
+    """Build a ``managedFields`` list that restores the previous managers of the fields under ``path``.
 
-    The previous managers are read from ``earlier``, an older copy of the object. Return None if we own none of these
-    fields, or if they had no previous manager.
+    Only fields that Simian Army manages are reassigned. Their previous managers are read from ``earlier``, an older
+    copy of the object. Return None if there are no such fields, or no previous managers.
     """
     owners = _owners_below(earlier, path)
     most = Counter(owner for found in owners.values() for owner in found).most_common(1)

@@ -24,7 +24,8 @@ def is_cordoned(node: Json) -> bool:
 def cordon_patch(port: KubernetesBatchPort, node: Json, mark: Mark) -> list[Json]:
     """Return the JSON Patch operations that cordon a node.
 
-    The patch also adds the fault's mark, and the annotations that stop autoscalers from removing the node.
+    The patch also marks the node as having an active fault, and adds annotations that stop autoscalers from removing
+    the node.
     """
     return [*port.mark(node, mark), *keep_node(node, mark.undo), {"op": "add", "path": _PATH, "value": True}]
 
@@ -94,7 +95,8 @@ def _patched(
 ) -> Evidence:
     """Return the result of patching a node.
 
-    ``after`` is the node as it was listed after the patch, or None if the list did not include it.
+    ``after`` is the node's state, obtained by listing the nodes after the patch. It is None if the node was not in the
+    list.
     """
     if result is None:
         return Evidence(
@@ -152,8 +154,9 @@ def zone_annotations(nodes: Sequence[Json]) -> dict[str, Any]:
 def keep_node(node: Json, undo: Json) -> list[Json]:
     """Return the JSON Patch operations that annotate a node so that autoscalers do not remove it.
 
-    Only annotations that are listed in ``undo`` and missing from the node are added. Put these operations after the
-    ones that add the fault's mark, which create ``metadata.annotations`` if it does not exist.
+    An annotation is added only if the fault's undo data (``undo``) lists it and the node does not already have it. The
+    operations need ``metadata.annotations`` to exist, so put them after the operations that mark the node with the
+    fault.
     """
     planned = _planned(node, undo) if "annotations" in undo else _KEEP_NODE
     added = [name for name in annotations_to_add(node) if name in planned]
@@ -164,8 +167,8 @@ def keep_node(node: Json, undo: Json) -> list[Json]:
 def release_node(node: Json, undo: Json) -> UndoPatch:
     """Return the patch that lets autoscalers remove the node again, by deleting the annotations that the fault added.
 
-    Annotations of unknown origin are left in place, and the patch's ``summary`` lists them in a note to append to the
-    user-facing message. If there are none, ``summary`` is empty.
+    If there is no record of which annotations the fault added, all autoscaler annotations are left in place, and the
+    patch's ``summary`` holds a note that lists them for the user. Otherwise, ``summary`` is empty.
     """
     present = _annotations(node)
     enabled = [name for name in _KEEP_NODE if present.get(name) == "true"]

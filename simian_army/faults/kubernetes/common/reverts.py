@@ -47,8 +47,9 @@ It must work even if the object has lost the label and annotation that mark the 
 def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo) -> Evidence:
     """Undo the fault and remove its ``mark`` in a single write, then read the target back to verify the result.
 
-    The target counts as marked if it still has either the mark's label or its annotation. If both are gone, a change is
-    undone only if nothing but a fault could have made it: see ``unmarked_evidence``.
+    The target counts as marked if it still has either the mark's label or its annotation. If both have been removed,
+    the target is restored only when the change was certainly made by a fault. A change of uncertain origin is left in
+    place, and ``unmarked_evidence`` determines the result.
     """
     summary = ""
     for _ in range(TRIES + 1):  # the extra round verifies the previous write
@@ -75,9 +76,9 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
 def with_unmark(port: KubernetesPort, obj: Json, mark: Mark, undo: UndoPatch) -> UndoPatch:
     """Extend the ``undo`` patch so that it also removes the fault's mark (its annotation and label).
 
-    If the mark is already gone, undoing the change is unsafe in two cases, so an empty patch is returned:
+    Return an empty patch if the mark is already gone and either of the following makes a revert unsafe:
 
-    - Another user or controller could have made the change.
+    - The change to be undone may have come from another user or controller, rather than from the fault.
     - A newer fault is active on the object. This can happen because a revert may be repeated long after it succeeded.
     """
     if unmark := port.unmark(obj, mark):

@@ -83,7 +83,10 @@ class ProxyFault(KubernetesFault):
         raise NotImplementedError
 
     def warnings(self, fault: Fault) -> Iterator[str]:
-        """Warn if a GitOps tool or controller would undo the change to the Service, or if a toxic has side effects."""
+        """Warn if a GitOps tool or controller would undo the change to the Service.
+
+        Also warn if the fault's parameters have a side effect that the user may not expect.
+        """
         change = self.change(fault.undo or {})
         yield from healing_warnings(fault, change.path, change.owners)
         yield from toxic_warnings(fault)
@@ -91,7 +94,7 @@ class ProxyFault(KubernetesFault):
     def helper_spec(self, service: Json, proxies: Json) -> dict[str, Any]:
         """Return the spec of the helper Service that owns the proxy pods.
 
-        ``proxies`` is their label selector.
+        ``proxies`` is the label selector for the proxy pods.
         """
         raise NotImplementedError
 

@@ -43,7 +43,7 @@ BINDINGS: Mapping[str, Resource] = {
 }
 """The resources that register a Service's pods with a cloud load balancer.
 
-The AWS controller creates them automatically for an Ingress, a Service or a Gateway.
+The AWS Load Balancer Controller automatically creates TargetGroupBindings for an Ingress, a Service or a Gateway.
 """
 
 PERMISSIONS = tuple(

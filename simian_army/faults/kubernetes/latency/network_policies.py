@@ -143,9 +143,9 @@ def _matches(selector: Mapping[str, object] | None, labels: Labels) -> bool:
 
 
 def _admits(policy: Json, direction: str, peer: Labels, traffic: Traffic) -> bool:
-    """Return whether a policy allows this traffic from (``ingress``) or to (``egress``) a peer.
+    """Return whether a NetworkPolicy allows ``traffic`` to or from a peer pod in the same namespace.
 
-    The peer is a pod in the same namespace with the labels ``peer``.
+    ``direction`` is ``ingress`` or ``egress``, and ``peer`` holds the pod's labels.
     """
     peers = _PEERS[direction]
     return any(

@@ -39,7 +39,10 @@ _PROTOCOLS: Mapping[str, Callable[[str], bytes]] = {
     "redis": lambda _: b"PING\r\n",
     "greeting": lambda _: b"",
 }
-"""The bytes that a probe sends to a host, by protocol. ``greeting`` sends nothing: the server speaks first."""
+"""Maps each protocol to a function that builds the probe's request for a given host.
+
+``greeting`` is for protocols such as SMTP, in which the server sends the first message, so its request is empty.
+"""
 
 _PORTS: Mapping[int, str] = {
     **dict.fromkeys((80, 8080, 9200), "http"),

@@ -64,7 +64,10 @@ class ProxyPodPlan(Value):
 
 
 def deployment(metadata: Json, labels: Json, plan: ProxyPodPlan, settings: ProxyPodSettings) -> dict[str, Any]:
-    """Return the proxy Deployment. Its pods get the annotations in ``metadata``, and ``labels`` is its selector."""
+    """Return the manifest of the proxy Deployment.
+
+    The pods inherit the labels and annotations in ``metadata``. The Deployment uses ``labels`` as its pod selector.
+    """
     pod_metadata = {
         "labels": {**metadata["labels"], **_NO_MESH_LABELS},
         "annotations": {**metadata["annotations"], **_NO_MESH_ANNOTATIONS, **_MOVABLE},

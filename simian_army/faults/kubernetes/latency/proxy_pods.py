@@ -52,7 +52,7 @@ PERMISSIONS = (
 )
 """The permissions that the agent needs to run proxy pods. The pods themselves need no API access.
 
-``PERMISSIONS_TO_END`` is enough to end a fault.
+Ending a fault requires only the subset in ``PERMISSIONS_TO_END``.
 """
 
 READY_WITHIN = 60.0

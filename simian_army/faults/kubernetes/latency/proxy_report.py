@@ -159,7 +159,10 @@ def _most(reports: Reports, name: str) -> Measurement | None:
 
 
 _SMALLEST_ANSWER = len("HTTP/1.1 200\r\n\r\n")
-"""The size of the shortest HTTP response, in bytes. A lower data limit makes every HTTP request fail."""
+"""The size of the shortest HTTP response, in bytes.
+
+A ``limit_data`` toxic that allows fewer bytes makes every affected HTTP request fail.
+"""
 
 _MAY_FAIL = ("timeout", "reset_peer", "limit_data", "bandwidth")
 """The types of toxics that can make requests fail."""

@@ -43,7 +43,7 @@ def named_ports(service: Json, pods: Sequence[Json]) -> dict[str, int]:
 
 
 def proxied_ports(service: Json, named: Mapping[str, int], address: str) -> tuple[ProxiedPort, ...]:
-    """Return the proxy pods' ports. Each forwards to the same port of the Service at ``address``.
+    """Return the proxy pods' ports. Each forwards to the corresponding Service port at ``address``.
 
     Raises:
         Refused: a named port no longer exists in the Service's pods.

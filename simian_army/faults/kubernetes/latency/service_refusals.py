@@ -70,7 +70,11 @@ UNFIT_ANNOTATIONS: Mapping[str, tuple[object, str]] = {
     **{name: (value, endpoint_users.REASON) for name, value in endpoint_users.BALANCED.items()},
     **{name: (value, sticky_sessions.REASON) for name, value in sticky_sessions.AFFINITY.items()},
 }
-"""Service annotations that are incompatible with proxy pods, as ``annotation: (lower-case value, reason)``."""
+"""Service annotations that are incompatible with proxy pods.
+
+Maps each annotation name to ``(incompatible value, reason)``. Values are in lower case, and ``...`` matches any
+non-empty value.
+"""
 
 MESHES: Mapping[str, str] = {
     "istio-proxy": "use route-fault",

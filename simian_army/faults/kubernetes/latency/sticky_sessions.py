@@ -55,7 +55,7 @@ AFFINITY: Mapping[str, object] = {
 }
 """The annotations that enable sticky sessions on an Ingress, Route or Service.
 
-Each one maps to the value that turns them on, or to ``...`` if any value does.
+Each annotation maps to the value that enables sticky sessions. An ellipsis (``...``) matches any value.
 """
 
 _NO_COOKIES = "haproxy.router.openshift.io/disable_cookies"

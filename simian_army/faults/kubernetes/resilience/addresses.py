@@ -125,8 +125,8 @@ def find_dependencies(
 ) -> list[Dependency]:
     """Return the dependencies listed in ``params`` and in the workload's ``simian-army/dependencies`` annotation.
 
-    If the ``attended`` parameter is set, as it is by `simian test`, also include any Service whose name appears in the
-    pod template or its ConfigMaps.
+    For a manual test (`simian test`, which sets the ``attended`` parameter), also include any Service whose name
+    appears in the pod template or its ConfigMaps.
     """
     namespace = workload.namespace
     annotations = (at(each, "metadata.annotations") or {} for each in (workload.obj, workload.template))

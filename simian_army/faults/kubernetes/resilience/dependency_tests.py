@@ -170,7 +170,7 @@ def hang(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
 def _explain_restart(pod: RunningPod, before: Mapping[str, int], after: str, *, is_quiet: bool) -> Stage:
     """Determine whether a container restarted because its liveness probe failed or because it crashed.
 
-    ``is_quiet`` is True if no test requests had been sent yet, so they cannot have caused the restart.
+    ``is_quiet`` is True if the restart happened before any test requests were sent, which rules them out as the cause.
     """
     pod.wait_until(lambda: pod.containers_with_event("Killing"), 2 * EVENTS_EVERY)  # the Event may follow the status
     if killed := pod.containers_with_event("Killing", fresh=True):

@@ -48,7 +48,7 @@ def isolate(port: KubernetesResiliencePort, workload: Workload, services: Sequen
     Labels that Services, ReplicaSets or disruption budgets select on are dropped, unless a network policy needs them.
 
     Raises:
-        Refused: the pod could be adopted, receive traffic or preempt another pod.
+        Refused: the test pod could be adopted by a ReplicaSet, receive traffic or preempt another pod.
     """
     namespace, original = workload.namespace, dict(at(workload.template, "metadata.labels") or {})
     budgets = [at(each, "spec.selector") for each in port.list_namespace("poddisruptionbudget", namespace)]

@@ -22,9 +22,9 @@ WARM_UP_LIMIT, CLIENT_ERROR_LIMIT = 60.0, 15.0
 BASELINE = 3.0
 LONGEST_GRACE = 60
 LOG_DELAYS = (3.0, 6.0, 12.0, 24.0)
-"""Limits, in seconds, on how far the sidecar's log may lag at the start of the shutdown test.
+"""Increasing timeouts, in seconds, for the sidecar's log to show that shutdown test traffic has started.
 
-If the lag exceeds one limit, the test restarts its traffic and tries the next limit.
+If the log arrives too late, the test restarts the traffic with the next timeout.
 """
 
 ENOUGH = 3

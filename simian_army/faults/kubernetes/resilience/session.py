@@ -210,7 +210,8 @@ class Session(Struct):
     def _try_fix(self, found: Weakness, change: TemplateChange | None, repeat: Callable[[Json], Stage]) -> Weakness:
         """Check whether ``change`` fixes a weakness, by repeating the test on a pod that has the change.
 
-        Return the weakness with a patch attached if the test now passes, or with a note in its advice if it does not.
+        Return the updated weakness. If the test now passes, the change is attached as a patch. Otherwise, the failed
+        retest is noted in ``advice``.
         """
         if change is None:
             return found

@@ -49,7 +49,7 @@ def read_workload(port: KubernetesResiliencePort, fault: Fault) -> Workload:
     """Read the Deployment or Rollout that the fault targets, and check that it can be tested.
 
     Raises:
-        Refused: an extra pod would be unsafe, or the workload cannot be tested now, for example during a rollout.
+        Refused: a test pod would be unsafe, or the workload cannot be tested now, for example during a rollout.
     """
     target = fault.target
     if target.kind in _UNSUITABLE:

@@ -60,7 +60,7 @@ class RouteFault(KubernetesFault):
         "grpc_status": Param(str, "gRPC status to return", choices=GRPC_CODES[1:]),
         "percent": Param(
             float,
-            "percentage of requests to affect; delays and errors are sampled independently",
+            "percentage of requests to affect; the requests to delay and those to fail are chosen independently",
             default=100,
             above=0,
             most=100,
@@ -181,7 +181,10 @@ def _add_fault(routes: Routes, fault: Json) -> list[Json]:
 
 
 def _is_current(condition: Json, obj: Json) -> bool:
-    """Return whether a status condition refers to the current spec. Istio writes the generation as a string."""
+    """Return whether a status condition refers to the object's current spec.
+
+    The condition's ``observedGeneration`` may be a string, because Istio writes it that way.
+    """
     observed = whole_number(str(condition.get("observedGeneration", "")))
     return observed is None or observed >= (value_at(obj, ("metadata", "generation")) or 0)
 

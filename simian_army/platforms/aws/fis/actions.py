@@ -128,7 +128,10 @@ class Action(Value, rename="camel"):
 
     @property
     def stress_seconds(self) -> int | None:
-        """The SSM document's run time, which is independent of the action's duration. None if it is unknown."""
+        """How long the action's AWS Systems Manager (SSM) document runs, in seconds, or None if unknown.
+
+        This is the document's ``DurationSeconds`` parameter, which is independent of the action's own duration.
+        """
         try:
             seconds = json.loads(self.parameters["documentParameters"])["DurationSeconds"]
             return max(map(int, seconds)) if isinstance(seconds, list) else int(seconds)

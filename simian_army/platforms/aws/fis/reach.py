@@ -86,7 +86,7 @@ class _Reach(Value):
         return list(found.values())
 
     def _candidates(self, name: str, target: TemplateTarget) -> list[Found]:
-        """Return the resources that FIS may select for one target."""
+        """Return the resources that FIS may select for one entry in the experiment template's ``targets``."""
         listers: Mapping[str, Callable[[TemplateTarget], Iterable[Found]]] = {
             fis.INSTANCE: self._instances,
             fis.SPOT: self._instances,
