@@ -353,7 +353,8 @@ class Settings(Section):
     safety: Safety = optional_section("Safety limits and conditions for all faults.")
     calendars: Mapping[str, tuple[BlackoutSection, ...]] = Field(
         default={},
-        description="Named blackout windows, referenced by `safety.blackouts` and the label `simian-army/calendar`.",
+        description="Named calendars, each a list of blackout windows. Refer to them in `safety.blackouts` or the "
+        "label `simian-army/calendar`.",
     )
     halt: HaltSection = optional_section(
         "Use a file or ConfigMap to halt all faults, as an alternative to `simian halt`."
@@ -361,7 +362,7 @@ class Settings(Section):
     leader: LeaderSection = optional_section("Leader election.")
     observe: Observe = optional_section("Observability settings, such as the agent's metrics and health endpoints.")
     notices: tuple[NoticeSection, ...] = Field(default=(), description="Notifications.")
-    watchdog: WatchdogSection = optional_section("Where the watchdog stores the data that it needs to revert faults.")
+    watchdog: WatchdogSection = optional_section("Where the watchdog stores its data for reverting faults.")
     monkeys: tuple[MonkeyEntry, ...] = Field(
         default=(), description="Monkeys to run, each with its faults, targets and schedule."
     )

@@ -18,7 +18,7 @@ from simian_army.core.reasons import Code, Reason
 from simian_army.core.values import Value
 
 SETTLE = timedelta(seconds=30)
-"""How long a fault's tags or annotations may be stale after a change. AWS tag listings are eventually consistent."""
+"""How long a change to a fault's tags or annotations may take to appear. AWS tag listings are eventually consistent."""
 
 UNREADABLE = "unread"
 """The ``LedgerWarning.rule`` for a failure to read fault annotations, fault tags or watchdog records."""

@@ -102,7 +102,7 @@ def parse_quantity(text: str, name: str, decimal_mark: str) -> tuple[float, Unit
     if not is_number(number):
         raise ValueError(f"{quoted(text)} is not a number: set {name} to a value such as 0.25, or leave it empty")
     if unit not in UNITS:
-        raise ValueError(f"{quoted(text)} has an unknown unit: export {name} as a plain number, such as 0.25")
+        raise ValueError(f"{quoted(text)} has an unknown unit: set {name} to a number without a unit, such as 0.25")
     return float(number), UNITS[unit]
 
 
