@@ -69,7 +69,7 @@ class ComparisonSection(JudgeSection):
         if self.last < shortest:
             yield (
                 "last",
-                f"{span(self.last)} is too short to collect enough samples after `warm_up`",
+                f"{span(self.last)} does not leave enough time to collect samples after `warm_up`",
                 f"use {span(shortest)} or more",
             )
         elif self.last > MOST_SAMPLES * every:

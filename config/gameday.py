@@ -57,7 +57,10 @@ def _pause(value: object) -> timedelta | str:
             f"or `{ASK}` to wait until a user resumes the game day"
         ) from error
     if pause > LONGEST_HOLD:
-        raise ValueError(f"{value} is too long: the maximum is {span(LONGEST_HOLD)}. To resume manually, use `{ASK}`")
+        raise ValueError(
+            f"{value} is too long: the maximum is {span(LONGEST_HOLD)}. To pause until an operator continues the game "
+            f"day, use `{ASK}`"
+        )
     return pause
 
 

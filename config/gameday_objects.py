@@ -71,7 +71,7 @@ class GameDayObjects(Section):
         for where, probe in self.keyed_probes().items():
             queries = [*filter(None, [probe.query]), *probe.matchers]
             if probe.node_pressure or any(query.names - {"namespace"} for query in queries):
-                why = "this probe requires a target, but game days run probes without a target"
+                why = "this probe requires a target, but game days do not pass a target to their probes"
                 yield where, why, "remove `node_pressure` and any placeholders other than $namespace"
 
 

@@ -102,7 +102,7 @@ class Immune(Section):
     rollback: bool = Field(
         default=False,
         description=(
-            "If a rollout violates the steady state, roll it back. Applies only to workloads with the label "
+            "Roll back a rollout that fails the steady-state checks. Applies only to workloads with the label "
             "`simian-army/rollback: enabled`."
         ),
     )

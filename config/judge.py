@@ -133,7 +133,7 @@ class JudgeMetric(Section):
             yield (
                 "dimensions",
                 "one dimension's value must contain $members, so that each group can be queried separately",
-                "use a setting such as {InstanceId: $members}",
+                "for example, use {InstanceId: $members}",
             )
 
 

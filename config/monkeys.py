@@ -95,7 +95,7 @@ class EachGroup(Section):
     def _check_units(self) -> EachGroup:
         if self.min is not None and self.min.working != self.mean.working:
             raise ValueError(
-                f"`mean` is {self.mean}, but `min` is {self.min}: use days for both, or working days for both"
+                f"`mean` is {self.mean}, but `min` is {self.min}: both must use the same unit (days or working days)"
             )
         if self.least.count > self.mean.count:
             raise ValueError(f"`mean` ({self.mean}) must not be less than `min` ({self.least})")
@@ -185,7 +185,9 @@ class Segment(Section):
 
     WORDS: ClassVar[tuple[str, ...]] = ("namespaces", "zones", "version", "percent")
     namespaces: KubernetesPatterns = Field(default=(), description="Namespaces to include. Kubernetes only.")
-    zones: Patterns = Field(default=(), description="Availability zones to include. Not supported on toxiproxy.")
+    zones: Patterns = Field(
+        default=(), description="Availability zones to include. Not supported for toxiproxy targets."
+    )
     version: str = Field(
         default="",
         pattern=r"^([^=\s]+=\S+)?$",
@@ -325,13 +327,13 @@ class Select(Section):
     min_age: Duration = Field(
         default=timedelta(0),
         le=timedelta(days=MAX_DAYS),
-        description="Select only targets that are at least this old. Not supported on toxiproxy.",
+        description="Select only targets that are at least this old. Not supported for toxiproxy targets.",
     )
     nodes: Annotated[KubernetesPatterns, Some] = Field(
         default=(), description="Names of nodes. A pod matches if it runs on one of these nodes. Kubernetes only."
     )
     zones: Annotated[Patterns, Some] = Field(
-        default=(), description="Availability zones to select targets from. Not supported on toxiproxy."
+        default=(), description="Availability zones to select targets from. Not supported for toxiproxy targets."
     )
 
     @property

@@ -82,7 +82,7 @@ class Kubernetes(Section):
     )
     cluster_uid: str = Field(
         default="",
-        description="UID of the kube-system namespace, printed by `simian check`. Required unless this is a dry run.",
+        description="UID of the kube-system namespace, as shown by `simian check`. Required except for dry runs.",
     )
     server: str = Field(
         default="", description="Expected API server URL. A kubeconfig context with a different URL is rejected."

@@ -105,7 +105,7 @@ class ForeignLabel(Section):
         wider = [(number, fault) for number, fault in enumerate(self.faults) if fault not in POD_KILLS]
         if tool and wider:
             message, hint = (
-                f"{self.key} is a {tool} key, so it can only opt workloads in to faults that kill pods",
+                f"{self.key} belongs to {tool}, so it counts as an opt-in only for faults that kill pods",
                 f"use only {', '.join(POD_KILLS)}",
             )
             raise LocatedError([(f"faults[{number}]", f"{fault}: {message}", hint) for number, fault in wider])
@@ -225,7 +225,8 @@ class Safety(Section):
 
     opt_in: OptIn = optional_section("Labels and annotations from other tools that also count as an opt-in.")
     blackouts: tuple[BlackoutSection, ...] = Field(
-        default=(), description="Time windows in which no new fault starts and any active fault is reverted."
+        default=(),
+        description="Time windows during which no new faults start. Active faults are reverted when a window begins.",
     )
     budget: FleetBudget = optional_section("Fleet-wide fault limits.")
     min_age: Duration = Field(

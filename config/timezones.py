@@ -15,7 +15,7 @@ NOWHERE = {
     "localtime": "an alias for the host's local time zone",
     "posixrules": "a file of default daylight saving rules",
     "Factory": "the placeholder for an unconfigured time zone",
-    "posix": "a duplicate from the time zone database's posix/ directory",
+    "posix": "a duplicate entry in the posix/ directory of the time zone database",
     "right": "a variant that counts leap seconds",
 }
 """Time zone database entries that are not geographic zones. Each maps to a description for the error message."""

@@ -62,7 +62,7 @@ _Loader.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile(r"^(?:true|fa
 _Loader.add_implicit_resolver("tag:yaml.org,2002:int", re.compile(r"^-?(?:0|[1-9][0-9]{0,17})$"), list("-0123456789"))
 _Loader.add_implicit_resolver("tag:yaml.org,2002:float", re.compile(r"^-?[0-9]{1,18}\.[0-9]+$"), list("-0123456789"))
 
-_QUOTED = "quote strings that begin with one of these characters: * & ! % @ `"
+_QUOTED = "put a string in quotes if it begins with one of these characters: * & ! % @ `"
 _COLON = "write keys and values as KEY: VALUE, with a space after the colon"
 _FIXES = (
     (r"'\t'", "use spaces, not tabs"),
@@ -76,7 +76,10 @@ _FIXES = (
     ("alphabetic or numeric", _QUOTED),
     ("expected ':'", _COLON),
     ("<document start>", _COLON),
-    ("mapping values", "quote strings that contain a colon, or check the previous line for a missing colon or space"),
+    (
+        "mapping values",
+        "put the string in quotes if it contains a colon, or check the previous line for a missing colon or space",
+    ),
     ("another document", "keep only one YAML document in the file (--- starts a new document)"),
     ("block end", "indent this line to match the lines around it"),
 )

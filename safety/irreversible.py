@@ -64,6 +64,6 @@ class IrreversibleGuard(Value):
         if kind in self.allow:
             return Verdict(self.name, allowed=True, reason=f"{kind} is in {KEY} ({allowed_kinds})")
         effect = "permanently destroys the target" if reversibility.replaces else "cannot be undone"
-        reason = f"{kind} {effect} and is not listed in {KEY} ({allowed_kinds})"
+        reason = f"{kind} {effect} and is not listed in {KEY} (current value: {allowed_kinds})"
         reason = f"{because}, and {kind} is not listed in {KEY} ({allowed_kinds})" if because else reason
         return Verdict(self.name, allowed=False, reason=reason, fix=Fix("setting", f"add {kind} to {KEY}", KEY, kind))

@@ -131,14 +131,17 @@ def _check_share(segment: Segment, fleet: str, group: str) -> Verdict:
     salt = f", salt {segment.salt}" if segment.salt else ""
     if position < percent:
         return Verdict(
-            NAME, allowed=True, reason=f"the target is within the {percent}% selected by segment.percent{salt}"
+            NAME, allowed=True, reason=f"the target is in the {percent}% of groups selected by segment.percent{salt}"
         )
     needed = int(position) + 1
     fix = Fix(
         "setting", f"set the monkey's segment.percent to {needed} or more", "monkeys.segment.percent", str(needed)
     )
     return Verdict(
-        NAME, allowed=False, reason=f"the target is outside the {percent}% selected by segment.percent{salt}", fix=fix
+        NAME,
+        allowed=False,
+        reason=f"the target is not in the {percent}% of groups selected by segment.percent{salt}",
+        fix=fix,
     )
 
 

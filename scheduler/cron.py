@@ -90,7 +90,7 @@ def _parse_value(text: str, name: str, allowed: range) -> int:
     if name == "weekday":
         if word.isdigit():
             raise ValueError(
-                f"weekday {quoted(text)}: numeric days differ between cron implementations; use names such as mon-fri"
+                f"weekday {quoted(text)}: cron implementations number the days differently; use names such as mon-fri"
             )
         return parse_weekday(word)
     if name == "month" and (month := parse_month(word)):

@@ -115,8 +115,8 @@ class Pacing(Value):
         shortest_mean = firing_days.mean_gap(1.0, pace.least)
         if shortest_mean > pace.mean * (1 + TOLERANCE):
             return (
-                "`mean` is too short: the schedule and `min` allow at most one fault per workload every "
-                f"{shortest_mean:.3g} {days}"
+                "`mean` is too short: with this schedule and `min` setting, each workload can have at most one fault "
+                f"every {shortest_mean:.3g} {days}"
             )
         return ""
 

@@ -50,7 +50,9 @@ def find_changes(files: Sequence[str]) -> Changes:
         return Changes(frozenset(patches))
     folder = quote(changing[0]) if len(changing) == 1 else "FOLDER"
     command = f"to check them, run `kubectl kustomize {folder} | simian conform -f -`"
-    return Changes(frozenset(patches), f"the kustomize changes in {join_first(changing, NAMED)}; {command}")
+    return Changes(
+        frozenset(patches), f"the changes that kustomize would apply in {join_first(changing, NAMED)}; {command}"
+    )
 
 
 def _read(file: Path) -> dict[str, Any]:

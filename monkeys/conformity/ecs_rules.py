@@ -17,8 +17,8 @@ def check_tasks(target: Target) -> Problem | None:
     most = target.facts.get("maximumPercent")
     if isinstance(most, int) and most < 200:  # this may be deliberate, to prevent two tasks from running at once
         return Problem(
-            f"{found}; run at least 2 tasks if it is safe to do so (maximumPercent is below 200, possibly to prevent "
-            "tasks from running concurrently)"
+            f"{found}; run at least 2 tasks, but first check that they can safely run concurrently (maximumPercent is "
+            "below 200, which suggests that they cannot)"
         )
     cluster, _, name = target.name.partition("/")
     update = "ecs update-service --cluster {} --service {} --desired-count 2 --region {}"

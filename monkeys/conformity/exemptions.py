@@ -163,7 +163,7 @@ def _check_rule(key: str, rule: object, rules: Collection[str]) -> None:
     if not rule:
         raise ParameterError(key, "the rule name is missing", "specify the rule that the exemption applies to")
     if not isinstance(rule, str):
-        raise ParameterError(key, f"{rule!r} is not a single rule name", "add one exemption per rule")
+        raise ParameterError(key, f"expected one rule name, got {rule!r}", "add one exemption per rule")
     if rule not in rules:
         raise ParameterError(key, f"unknown rule {rule}", _closest(rule, rules))
 

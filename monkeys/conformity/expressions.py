@@ -44,7 +44,7 @@ LIMITS = {
 }
 """Hints to show when a custom rule uses a CEL feature that works in admission policies but is not supported here."""
 
-IN_A_LIST = "contains() supports only strings; for a list, use VALUE in LIST"
+IN_A_LIST = "contains() supports only strings; for a list, use `VALUE in LIST`"
 
 _MISTAKE = re.compile(
     r"^(?:INVALID_ARGUMENT: )?ERROR: <input>:(\d+):(\d+): (.*?)(?: \[INVALID_ARGUMENT\])?$", re.MULTILINE

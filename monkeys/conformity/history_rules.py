@@ -102,7 +102,7 @@ def rules_for(untested_days: int) -> tuple[Rule, ...]:
         rule(
             "last-fault",
             "error",
-            "The workload failed a fault test and has not passed a test of the same kind since.",
+            "The workload failed a fault test and has not yet passed a retest of the same kind.",
             check_last_fault,
         ),
         rule(

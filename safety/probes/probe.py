@@ -78,7 +78,8 @@ def filled(where: str, queries: tuple[Query, ...], target: Target) -> tuple[str,
     missing = sorted({name for query in queries for name in query.names} - set(known))
     if missing:
         advice = (
-            "remove the placeholder from the query, or limit this probe to monkeys whose targets have a value for it"
+            "remove the placeholder from the query, or use this probe only with monkeys whose targets can fill in "
+            "the placeholder"
         )
         words = f"{where}: {target} has no value for ${missing[0]}; {advice}"
         return ProbeResult(fine=False, words=words, doubt=True)

@@ -60,7 +60,7 @@ def keep_agents_out(context: Context, earlier: EarlierLedger) -> Iterator[None]:
     """Prevent all agents and commands from injecting faults, whether they use the old ledger or the new one.
 
     Raises:
-        NotLeader: an agent or command is currently the leader.
+        NotLeader: another agent or command is currently the leader.
     """
     leases = [context.lease]
     # two schemas of one database have the same lock

@@ -105,6 +105,6 @@ def no_answer(seconds: float) -> UsageError:
     """Return the error for an agent that does not respond."""
     return UsageError(
         f"the agent did not respond within {seconds:.0f} s. Run `{simian('status')}` to check that it is running. If "
-        "it is, this command is probably using a different ledger from the agent: see "
+        "it is, this command and the agent are probably using different ledgers: see "
         f"{manual_page('guides/cluster.md#leader')}"
     )

@@ -213,7 +213,10 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
             "Try again when it has finished, or add --dry-run"
         )
     if config.different and config.refused and config.file == settings.file:
-        refused = f"the agent {agent.name} rejected {config.file}, and is using the previous version: {config.refused}"
+        refused = (
+            f"the agent {agent.name} is still using the previous version of {config.file}, because it rejected the "
+            f"new one: {config.refused}"
+        )
         raise other_settings(refused, config.different, "fix the file")
     if config.different:
         raise other_settings(f"the agent {agent.name} is using {config.file}", config.different)

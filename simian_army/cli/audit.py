@@ -67,7 +67,9 @@ def audit(
     run: Annotated[str, typer.Option("--run", metavar="ID", help="Show only events from the specified run.")] = "",
     monkey: Annotated[
         str,
-        typer.Option("--monkey", metavar="NAME", help="Show only this monkey's events.", autocompletion=monkey_names),
+        typer.Option(
+            "--monkey", metavar="NAME", help="Show only events from the specified monkey.", autocompletion=monkey_names
+        ),
     ] = "",
     target: Annotated[
         str,

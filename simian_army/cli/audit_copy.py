@@ -69,7 +69,7 @@ def _print_result(head: Head, open_faults: int, stopped: int, problems: Sequence
         output.say(line, "red")
     if problems:
         found = output.count(len(problems), "problem")
-        output.say(f"{events} copied unchanged; the copy has {found} carried over from the old ledger", "bold")
+        output.say(f"{events} copied unchanged; the copy inherited {found} from the old ledger", "bold")
         return
     output.say(f"{events} copied and verified", "bold")
     output.say(

@@ -91,8 +91,7 @@ def conform(
         Form | None,
         typer.Option(
             "--format",
-            help="The output format. By default, it is inferred from the --output file extension, falling back to a "
-            "table.",
+            help="The output format. Defaults to the format that matches the --output file extension, or to a table.",
         ),
     ] = None,
     file: Annotated[

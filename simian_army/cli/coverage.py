@@ -177,7 +177,8 @@ def exit_code(found: Coverage, fail_under: float | None) -> int:
         return 0
     if found.percent < fail_under:
         output.print_error(
-            f"coverage of opted-in workloads is {found.percent:.4g}%, below the required {fail_under:g}% (--fail-under)"
+            f"test coverage of opted-in workloads is {found.percent:.4g}%, below the required {fail_under:g}% "
+            "(--fail-under)"
         )
         return EXIT_CODES["failed"]
     if found.gaps:

@@ -57,7 +57,7 @@ def iam(
     print(json.dumps(document, indent=2))
     if (size := size_of(document)) > MAX_SIZE:
         note(
-            f"Warning: this policy has {size} characters, but IAM allows only {MAX_SIZE} in a managed policy. "
+            f"Warning: this policy is {size} characters long, but IAM allows only {MAX_SIZE} in a managed policy. "
             "Split it into several policies, and attach them all."
         )
     note(f"This policy is for {IDENTITIES[identity]}.")

@@ -64,7 +64,7 @@ def init(
         typer.Option(
             "--key-secret",
             metavar="NAME/KEY",
-            help="Store the signing key in this Secret instead of creating files. Run this inside a pod.",
+            help="Store the signing key in this Secret instead of creating files. Use this option only inside a pod.",
         ),
     ] = "",
     copy_in: Annotated[

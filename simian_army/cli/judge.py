@@ -92,7 +92,7 @@ def judge(
         typer.Option(
             "--last",
             metavar="TIME",
-            help="Length of the period to compare, ending now. Both releases must have data for this period.",
+            help="How much recent data to compare, as a duration. Both releases must have data for this period.",
         ),
     ] = "1h",
     every: Annotated[str, typer.Option("--every", metavar="TIME", help="The interval between samples.")] = "1m",
@@ -208,7 +208,9 @@ def judge(
     compared = _judge_as_kayenta(measured, allowed, fatal) if kayenta else compare(measured, allowed, _fatal(fatal))
     if store:
         compared = add_to_history(compared, store, naming, SystemClock().now())
-    more = f"a longer period (--last is {last})" if query or cloudwatch else "files that cover a longer period"
+    more = (
+        f"a longer period (--last is currently {last})" if query or cloudwatch else "files that cover a longer period"
+    )
     return answer(compared, report, more, as_json=as_json)
 
 

@@ -158,8 +158,8 @@ def _print(upcoming: UpcomingRuns) -> None:
         print_how_to_include(0)
     if any(run.faults for run in upcoming.runs):
         output.say(
-            "The actual targets may differ if pods are replaced before a run. "
-            "Runs marked (estimate) are less certain, for example because an earlier run will replace pods."
+            "The actual targets may differ if pods are replaced before a run. Runs marked (estimate) are less "
+            "certain, for example because an earlier run will replace pods."
         )
     if not upcoming.is_complete:
         until = output.local(upcoming.until, upcoming.zone)

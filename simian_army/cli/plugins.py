@@ -110,7 +110,7 @@ def _undo(plugin: Plugin) -> Iterator[str]:
         yield f"This fault requires a separate opt-in: simian-army/chaos.{plugin.name}=enabled."
     if about and not about["reversible"]:
         over = (
-            "is a one-time action that the platform completes"
+            "is a one-time action that runs to completion on its own"
             if plugin.options.effect_takes
             else "is momentary (a one-time action)"
         )

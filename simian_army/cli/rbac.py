@@ -25,7 +25,8 @@ def rbac(
     *,
     config: ConfigFile = DEFAULT_CONFIG,
     namespace: Annotated[
-        str, typer.Option("-n", "--namespace", metavar="NAME", help="The namespace of the agent and the watchdog.")
+        str,
+        typer.Option("-n", "--namespace", metavar="NAME", help="The namespace that the agent and the watchdog run in."),
     ] = "simian-army",
     agent: Annotated[
         str, typer.Option("--agent", metavar="NAME", help="The agent's service account.")
@@ -34,7 +35,12 @@ def rbac(
         str, typer.Option("--watchdog", metavar="NAME", help="The watchdog's service account.")
     ] = "simian-army-watchdog",
     leaver: Annotated[
-        str, typer.Option("--leaver", metavar="NAME", help="Also define a service account that can run `simian leave`.")
+        str,
+        typer.Option(
+            "--leaver",
+            metavar="NAME",
+            help="Also define a service account with this name that is allowed to run `simian leave`.",
+        ),
     ] = "",
     fault: Annotated[
         list[str] | None,

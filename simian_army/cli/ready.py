@@ -46,7 +46,8 @@ def ready(
     workloads: Annotated[
         list[str] | None,
         typer.Argument(
-            help="Workloads (such as shop/web, deployment/web or an Auto Scaling group) or a namespace.",
+            help="The namespace or workloads to check. A workload can be given as shop/web, deployment/web or the "
+            "name of an Auto Scaling group.",
             metavar="WORKLOAD...",
         ),
     ] = None,

@@ -48,8 +48,8 @@ def report(
     """Report what was tested, what happened, and what to do next."""
     if bool(run) is bool(since):
         raise UsageError(
-            "specify either the ID of a run or game day, or a period with --since (for example, --since 90d); "
-            f"`{simian('audit')}` lists all runs"
+            f"specify either a run or game day ID, or a time period such as --since 90d; `{simian('audit')}` lists "
+            "all runs"
         )
     with open_context(read_config_for_reading(config)) as context, output.working("reading the ledger ..."):
         found = _read_period(context, since) if since else read_report(context, events_of(context, run))

@@ -59,8 +59,9 @@ def revert(
         bool,
         typer.Option(
             "--force",
-            help="Mark the run's faults as ended without reverting them, and list the changes left in place. If some "
-            "faults are stuck after repeated revert failures, only those are marked as ended. Requires --reason.",
+            help="Mark the run's faults as ended without reverting them, and list the changes left in place. If the "
+            "run has stuck faults (repeated attempts to revert them failed), this applies only to those faults. "
+            "Requires --reason.",
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,
@@ -201,7 +202,7 @@ def _revert_without_ledger(loaded: LoadedConfig, options: _Options, error: Ledge
         "faults"
     )
     why = reverted_by(actor(), options.reason)
-    with output.working("searching annotations, tags and watchdog records for active faults ..."):
+    with output.working("looking for active faults in annotations, tags and watchdog records ..."):
         found = revert_without_ledger(loaded, options.run, why, lambda fault: _print_reverted(fault, options))
     for fault in found.left:
         _print_reverted(fault, options)

@@ -77,7 +77,8 @@ class _Welcome(Struct):
 
 def _print_commands(files: Sandbox) -> None:
     output.say(
-        "\nAn agent, toxiproxy and a small Kubernetes cluster with a sample shop application are running on 127.0.0.1."
+        "\nThe following are running on 127.0.0.1: an agent, toxiproxy, and a small Kubernetes cluster with a sample "
+        "shop."
     )
     output.say("Your own clusters, kubeconfig and ledger are not touched.")
     output.say("\nTo use the sandbox, paste this into a second terminal:", "bold")

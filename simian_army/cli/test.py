@@ -62,13 +62,18 @@ def test(
     ] = "",
     port: Annotated[
         str,
-        typer.Option("--port", metavar="PORT", help="Name or number of the port. Default: the Service's HTTP port."),
+        typer.Option(
+            "--port", metavar="PORT", help="Name or number of the port to test. Defaults to the Service's HTTP port."
+        ),
     ] = "",
     header: Annotated[
         list[str] | None, typer.Option("--header", metavar="'NAME: VALUE'", help="Add this header to each request.")
     ] = None,
     dependency: Annotated[
-        list[str] | None, typer.Option("--dependency", metavar="HOST:PORT", help="Also test this dependency.")
+        list[str] | None,
+        typer.Option(
+            "--dependency", metavar="HOST:PORT", help="Also test how the workload copes when this dependency fails."
+        ),
     ] = None,
     only: Annotated[
         list[Only] | None,

@@ -22,7 +22,10 @@ def watchdog(
         bool, typer.Option("--until-idle", help="Exit when no agent is running and no fault is active.")
     ] = False,
     beat: Annotated[
-        Path | None, typer.Option("--beat", metavar="FILE", help="Touch this file regularly, for liveness probes.")
+        Path | None,
+        typer.Option(
+            "--beat", metavar="FILE", help="Heartbeat file to touch periodically, for use by a liveness probe."
+        ),
     ] = None,
 ) -> None:
     """Revert each fault at its deadline, or when the agent that injected it dies.

@@ -55,7 +55,7 @@ def _refusal(method: str, headers: Headers) -> str:
     """Return the reason for rejecting a request, or an empty string if it is allowed."""
     host = headers.get("host", "")
     if not _is_loopback(host):  # DNS rebinding: another site may have pointed its own name at 127.0.0.1
-        return "the console is only served at localhost, 127.0.0.1 and [::1]"
+        return "the console can be accessed only at localhost, 127.0.0.1 or [::1]"
     if method not in ("GET", "HEAD"):
         return "" if headers.get("origin") == f"http://{host}" else "cross-origin requests cannot make changes"
     is_foreign = headers.get("sec-fetch-site") in ("cross-site", "same-site")

@@ -135,7 +135,7 @@ def inapplicable(options: FaultOptions, fault: Fault) -> Verdict | None:
 def combined_denial(denials: Sequence[tuple[str, Verdict]]) -> Verdict:
     """Combine the denials of several fault kinds into one. ``denials`` pairs each kind's name with its denial."""
     if not denials:
-        return _denial("none of this monkey's faults applies to this kind of target")
+        return _denial("none of this monkey's faults can be injected into this kind of target")
     if len({(denial.guard, denial.reason) for _, denial in denials}) == 1:
         return denials[0][1]
     return _joined(tuple((kind, denial.guard, denial.reason) for kind, denial in denials))

@@ -191,7 +191,8 @@ def _refuse_if_led(day: GameDayProgress, locks: DayLocks, options: DayOptions) -
     if is_led and not day.result and _begins_anew(day, options):
         there = f"{day.leader} is still running game day {day.id}, which was started from the same file"
         raise UsageError(
-            f"{there}: stop it with `{simian('day stop {}', day.id)}`, or omit --restart and --from to watch it"
+            f"{there}: stop the game day with `{simian('day stop {}', day.id)}`, or watch it by rerunning this "
+            "command without --restart or --from"
         )
     if is_led:
         raise AlreadyLed(day)

@@ -78,7 +78,10 @@ def conclude_metric(
     result = replace(result, samples=len(pairs), length=length, status="inconclusive")
     if len(pairs) < FEWEST:
         alike = f", because consecutive samples are correlated and are combined in blocks of {length}"
-        reason = f"too few samples: found {len(differences)}, but need {FEWEST * length}{alike if length > 1 else ''}"
+        reason = (
+            f"too few samples: found {len(differences)}, but at least {FEWEST * length} are "
+            f"required{(alike if length > 1 else '')}"
+        )
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)
     if result.status != "harmed":

@@ -55,7 +55,7 @@ class KeptAnswers(Value):
             if (names.new, names.old, totals.entry.verdict) not in said:
                 store.add(replace(totals.entry, at=now))
         except LedgerError as error:
-            reason = f"{judgement.reason}; cumulative regressions could not be checked: {error}"
+            reason = f"{judgement.reason}; could not check for regressions that accumulate across releases: {error}"
             verdict = "fail" if judgement.verdict == "fail" else "inconclusive"
             return replace(compared, judgement=replace(judgement, verdict=verdict, reason=reason))
         return replace(compared, judgement=totals.judgement, losses=totals.losses)

@@ -199,7 +199,10 @@ _SERVER_HANGS = (
     "the server is not responding; check the server and the network (the next operation will try to reconnect)"
 )
 _ADVICE = (
-    ("locked", "another process holds the ledger's lock: find its PID with `fuser FILE`, then try again"),
+    (
+        "locked",
+        ("another process has locked the ledger: find that process with `fuser FILE`, and retry when it is done"),
+    ),
     ("not a database", "the file is not an SQLite database: use another file, or restore this one from a backup"),
     ("malformed", "the file is damaged: restore it and its .head file from a backup"),
     ("readonly", "the file cannot be written: grant this user write permission on the file and its directory"),

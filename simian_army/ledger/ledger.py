@@ -478,7 +478,7 @@ class SqlLedger(Struct):
         if self.database.file is None and not self.head_file.path.exists():
             seq, path = newest["seq"], self.head_file.path
             logging.getLogger(__name__).warning(
-                "the head file %s is missing; creating it from the ledger's latest row (%s)", path, seq
+                "the head file %s is missing; creating it from the ledger's latest row (sequence number %s)", path, seq
             )
             self.head_file.create(Head(seq, newest["hash"]))
 

@@ -118,7 +118,7 @@ def _insert(connection: Connection, name: str, rows: Sequence[Row]) -> None:
     except UnicodeEncodeError as error:
         numbers = f"{rows[0]['seq']} to {rows[-1]['seq']}"
         raise LedgerError(
-            f"nothing was copied: the old ledger has been modified (found invalid text while copying rows {numbers})"
+            f"nothing was copied: the old ledger has been modified (rows {numbers} include invalid text)"
         ) from error
 
 

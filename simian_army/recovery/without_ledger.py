@@ -200,9 +200,9 @@ def _old_mark(orphan: OrphanedFault) -> str:
     target, fault, end = orphan.fault.target, orphan.fault.kind, orphan.mark.deadline
     undo = simian("revert {}", orphan.run.id)
     return (
-        f"{target} still has a fault annotation or tag for {fault}. The fault was not reverted, because it expired on "
-        f"{end:%Y-%m-%d} and the object may have been restored from an old copy. If the fault is still active, run "
-        f"`{undo}`. Otherwise, {_how_to_remove_mark(target)}"
+        f"{target} still has a fault annotation or tag for {fault}. The fault expired on {end:%Y-%m-%d}, so this may "
+        "be an old copy of the object, restored from a backup. As a precaution, this fault was not reverted. If the "
+        f"fault is still active, run `{undo}`. Otherwise, {_how_to_remove_mark(target)}"
     )
 
 

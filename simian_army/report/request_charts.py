@@ -46,7 +46,7 @@ def time_chart(probe: MeasuredProbe, faults: Sequence[InjectedFault], axis: Axis
     medians = [Sample(second.at + 0.5, second.median, fine=True) for second in seconds]
     slowest = [Sample(second.at + 0.5, second.slowest, fine=True) for second in seconds]
     chart = drawing(
-        f"response times of {probe.name}, on a scale up to {scale.highest:g} ms",
+        f"response times of {probe.name}, on a scale from 0 to {scale.highest:g} ms",
         *marked(faults, axis),
         *(limit_line(scale, limit) for limit in limits),
         curve("slowest", slowest, scale, axis),

@@ -115,7 +115,7 @@ def nothing_selected_text(run: RunRecord) -> str:
     reason, announced = join_first(reasons, NAMED, "; "), run.fired.announced
     if announced:
         return (
-            f"none of the targets announced for this run ({join_first(announced, NAMED)}) is still eligible: "
+            f"the targets announced for this run ({join_first(announced, NAMED)}) are no longer eligible: "
             f"{reason or 'not found'}"
         )
     return reason or "no target was found"

@@ -167,7 +167,10 @@ def _decide(  # noqa: PLR0913 - as above
             f"{name} is reported as ready only because you passed --allow-new (or ?allow_new=true over HTTP): {why}"
         )
         return Readiness(name, "ready", reason, checked=checked, known=False)
-    how = "If the workload is new or is not covered by fault injection, pass --allow-new (or ?allow_new=true over HTTP)"
+    how = (
+        "If the workload is new or is not tested with fault injection, pass --allow-new (for HTTP requests, add "
+        "?allow_new=true)"
+    )
     why = (
         f"this workload name is not in the ledger; did you mean {meant}, which is currently not ready?"
         if meant

@@ -30,7 +30,10 @@ REASONS: dict[State, str] = {
 }
 
 ANALYSE = (
-    "Releases are blocked, including fixes. To unblock them, record why the run failed and how to fix the problem",
+    (
+        "Releases of this workload, including fixes, are blocked. To unblock them, record why the run failed and "
+        "how to fix the problem"
+    ),
     "analyse {}",
 )
 NEXT_STEPS: dict[State, tuple[str, str]] = {

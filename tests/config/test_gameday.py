@@ -68,7 +68,7 @@ def test_the_example_loads_and_an_agent_reads_its_steps_as_they_were_written() -
         ("{monkey: pods, pause: 5}", "steps[1].pause: '5' is not a valid pause"),
         (
             "{monkey: pods, pause: 2d}",
-            "steps[1].pause: 2d is too long: the maximum is 12 h. To resume manually, use `ask`",
+            "steps[1].pause: 2d is too long: the maximum is 12 h. To pause until an operator continues the game day, use `ask`",
         ),
         ("{monkey: pods, expect: boom}", "steps[1].expect: must be 'injected', 'denied' or 'any'"),
     ],

@@ -76,7 +76,7 @@ def test_parts_that_do_not_fit_together_are_mistakes(tmp_path: Path, old: str, n
         ("a:\xa0b\nc: 1", "this line or the previous one contains an invisible character; retype both lines"),
         ("a:\n\xa0\xa0b: 1", "a key contains a non-printable character; remove the character"),
         ("fleet: {{ .Values.fleet }}", "a key must be a plain string; quote strings that begin with { or ["),
-        ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; quote strings that begin with one of these characters: * & ! % @ `"),
+        ("a: 1\nb: [!shop-*, c]", "tags (!name) are not supported; put a string in quotes if it begins with one of these characters: * & ! % @ `"),
         ("a: 1\nb: 'c\nd: 1\n", "simian.yaml:2: invalid YAML: found unexpected end of stream; add the missing closing quote"),
     ],
 )  # fmt: skip

@@ -238,7 +238,7 @@ def test_patches_of_a_kustomization_are_no_objects(tmp_path: Path) -> None:
     assert found.mistakes == []
     assert [manifest.file for manifest in found.objects] == [f"{tmp_path}/base/web.yaml"]
     command = f"`kubectl kustomize {tmp_path}/prod | simian conform -f -`"
-    assert found.gaps == [f"the kustomize changes in {tmp_path}/prod; to check them, run {command}"]
+    assert found.gaps == [f"the changes that kustomize would apply in {tmp_path}/prod; to check them, run {command}"]
     (nothing,) = read_manifests([str(tmp_path / "prod")]).mistakes
     assert str(nothing).endswith(f"no Kubernetes objects found; this check does not cover {found.gaps[0]}")
     mistake = read_manifests([str(tmp_path / "prod/web.yaml")]).mistakes[0]

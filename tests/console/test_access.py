@@ -26,7 +26,10 @@ def test_it_answers_at_loopback_names_with_any_port_and_at_no_other(visitor: Vis
     for host in ("other.example", "localhost.other.example", "127.0.0.1.other.example:80", "a@localhost", "[", ""):
         for path in ("/", "/live/", "/report?run=a", "/static/console.js"):
             reply = visitor.send("GET", path, {"Host": host})
-            assert (reply.status, reply.html) == (403, "the console is only served at localhost, 127.0.0.1 and [::1]\n")
+            assert (reply.status, reply.html) == (
+                403,
+                "the console can be accessed only at localhost, 127.0.0.1 or [::1]\n",
+            )
 
 
 def test_a_change_needs_a_post_with_the_origin_and_the_token_of_the_page(shop: Shop, visitor: Visitor) -> None:

@@ -178,7 +178,7 @@ def test_another_site_can_neither_post_nor_frame_nor_read_by_its_own_name(
     assert halt_of(shop) is None
 
     page.goto(visitor.url.replace("127.0.0.1", OTHER_SITE))
-    expect(page.locator("body")).to_have_text("the console is only served at localhost, 127.0.0.1 and [::1]")
+    expect(page.locator("body")).to_have_text("the console can be accessed only at localhost, 127.0.0.1 or [::1]")
 
 
 def test_it_stops_without_a_script_too(shop: Shop, visitor: Visitor, tabs: Tabs) -> None:

@@ -127,7 +127,7 @@ def test_a_bad_rollout_is_rolled_back_once_and_nothing_else(cluster: Cluster, tm
         }
     after = {workload: container_of(cluster, *workload) for workload in workloads}
     assert after == {**before, ("Deployment", "git"): {"image": BAD, "env": None}}, details
-    assert "Argo CD deploys this workload" in details["git"]
+    assert "this workload is deployed by Argo CD" in details["git"]
     assert "rolled back to revision 1" in details["web"]
     # the next release goes through without a conflict, and removes what only the old template had
     release(cluster, "Deployment", "web", BAD, LABELS)

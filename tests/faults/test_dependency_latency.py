@@ -126,7 +126,7 @@ def test_a_host_that_is_as_fast_as_before_is_no_effect() -> None:
     ("port", "why"),
     [
         (3306, "the probe is skipped because MySQL may block clients that connect without logging in"),
-        (9999, "the protocol of port 9999 is unknown; specify a protocol in the `probe` parameter"),
+        (9999, "cannot determine the protocol used on port 9999; specify the protocol in the `probe` parameter"),
         (6379, "the host did not respond to the probe; set `probe` to the host's protocol"),
     ],
 )

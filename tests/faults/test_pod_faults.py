@@ -116,7 +116,7 @@ def test_container_kill_takes_effect_once_its_container_has_restarted() -> None:
     result = kind.observe(fault)
     assert (result.holds, result.detail) == (
         True,
-        "side has restarted 3 times in total (the restart count was 2 before the fault)",
+        "container side has now restarted 3 times, compared with 2 before the fault",
     )
 
 

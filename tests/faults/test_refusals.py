@@ -145,7 +145,11 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
             "owned by Canary menu, .* choose a target without an owner",
         ),
         (leads_to("menu", managedFields=[ROLLOUTS]), {}, "Argo Rollouts .* choose a VirtualService that no Rollout"),
-        (mesh(virtual_service(http_route("menu", fault={}))), {}, "configures fault injection at /spec/http/0/fault"),
+        (
+            mesh(virtual_service(http_route("menu", fault={}))),
+            {},
+            "has fault injection configured at /spec/http/0/fault",
+        ),
         (
             mesh(virtual_service(http=[], tcp=[http_route("menu")])),
             {},
@@ -206,7 +210,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "pod-failure": [
         (pod(), {"container": "other"}, "has no container named other; available: app"),
         (pod(), {"image": "app:1"}, "already uses the image app:1"),
-        (pod(), {"image": " "}, "image ' ' must not be empty"),
+        (pod(), {"image": " "}, "image ' ' is empty"),
         (pod(LEAVING), {}, "already being deleted"),
         (pod({"annotations": {"kubernetes.io/config.mirror": "x"}}), {}, "in its manifest file on the node"),
         (pod(restartPolicy="Never"), {}, r"app might not restart after the fault \(restartPolicy: Never\)"),
@@ -222,7 +226,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
     "memory-hog": [(pod(nodeName="n1"), {"megabytes": True}, "megabytes is True")],
     "network-partition": [
         (pod(), {"direction": "in"}, "direction is 'in'; use ingress, egress or both"),
-        (pod(), {"peers": {"app": "a b"}}, "must be valid pod labels"),
+        (pod(), {"peers": {"app": "a b"}}, "must be a mapping of valid pod labels"),
         (pod(), {"cidrs": "10.0.0.0/8"}, "use a list of strings, such as \\[10.1.0.0/16\\]"),
         (pod(), {"cidrs": ["10.0.0.1/8"]}, "has host bits set"),
         (pod(), {"cidrs": ["0.0.0.0/0"]}, "omit `cidrs` to block all traffic"),

@@ -82,7 +82,7 @@ def test_a_parameter_without_effect_or_with_a_wrong_one_is_refused(params: Json,
 
 
 def test_a_share_of_resets_is_refused_because_toxiproxy_breaks_other_connections_too() -> None:
-    with pytest.raises(Refused, match=r"^`reset` cannot be combined with a toxicity of 0.1, .* unsent data .*; remove"):
+    with pytest.raises(Refused, match=r"^`reset` cannot be combined with `toxicity: 0.1`, .* unsent data .*; remove"):
         check_toxics(Fault("proxy-latency", PROXY, {"reset": 0, "toxicity": 0.1}))
     check_toxics(Fault("proxy-latency", PROXY, {"reset": 0, "toxicity": 1}))
 

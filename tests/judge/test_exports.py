@@ -132,7 +132,7 @@ def test_both_files_use_the_smallest_unit(read):
         (PLAIN.replace("time", "when"), "new:2: .* rename it to `time`"),
         ('time,latency,note\n1,2,"open\n2,9,\n', "not valid CSV"),
         (b"\x1f\x8b\x08", "gunzip"),
-        (prometheus(), "with no series"),
+        (prometheus(), "contains no series"),
         (prometheus(({}, "1"), warnings=["a store is down"]), "partial"),
         ('{"status": "error", "error": "timeout"}', "failed .*timeout"),
         ('{"status": "success", "data": {"result": [{"metric": {}, "value": [1, "2"]}]}}', "query_range"),

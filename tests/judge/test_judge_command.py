@@ -79,7 +79,7 @@ def test_one_of_a_few_metrics_decides_alone_and_of_more_it_does_not(
             "in 20 of 60 samples the control group reports 0 but the affected group does not",
         ),
         ([-1] * 60, [1] * 60, UNCLEAR, "a percentage change, because values are negative in 60 of 60 samples"),
-        ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: found 5, but need 7"),
+        ([0, *GOOD[:4]], GOOD[:5], UNCLEAR, "too few samples: found 5, but at least 7 are required"),
         (sorted(GOOD), sorted(GOOD)[::-1], UNCLEAR, ", because consecutive samples are correlated and are combined"),
     ],
     ids=["of zero", "often of zero", "negative", "few", "alike"],

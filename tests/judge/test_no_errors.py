@@ -162,6 +162,6 @@ def test_who_compares_a_release_that_is_too_young_is_told_so(tmp_path: Path) -> 
     told = " ".join(done.stderr.split())
     assert done.returncode == UNCLEAR
     assert (
-        "covers only the last 15 samples. If that release started partway through the period, compare a shorter period"
-        in told
+        "has data for only the last 15 samples. If it was deployed partway through the period, "
+        "compare a shorter period" in told
     )

@@ -207,7 +207,7 @@ def test_a_url_of_an_unknown_service_is_a_mistake_in_the_configuration(shop: Sho
     with pytest.raises(ConfigError) as caught, start_agent(shop, settings):
         pytest.fail("the agent started")
     assert (
-        "simian.yaml:4 notices[0].with.urls[1]: the URL (not shown) is incomplete or refers to an unknown service"
+        "simian.yaml:4 notices[0].with.urls[1]: the URL (redacted) is incomplete or refers to an unknown service"
         in str(caught.value)
     )
     assert "hunter2" not in str(caught.value)

@@ -56,7 +56,7 @@ def test_what_looks_for_an_item_as_for_text_is_told_how() -> None:
     has_web = "object.metadata.finalizers.contains('web')"
     monkey = ConformityMonkey(validations=[{"name": "size", "expression": has_web}])
     found = broken(monkey, {"metadata": {"finalizers": ["web"]}})["size"]
-    assert found.endswith("contains() supports only strings; for a list, use VALUE in LIST)")
+    assert found.endswith("contains() supports only strings; for a list, use `VALUE in LIST`)")
 
 
 @pytest.mark.parametrize("expression", [*TRUE, *RELEASED])
@@ -91,7 +91,7 @@ def test_what_an_admission_policy_may_say_a_rule_may_say(expression: str) -> Non
             "the only supported Kubernetes CEL libraries are `list` and `quantity`",
         ),
         ("isSorted(object.spec.ports)", "column 1: isSorted is called incorrectly", "use VALUE.isSorted()"),
-        ("object.l.contains(80)", "column 18: found no matching overload for 'contains'", "use VALUE in LIST"),
+        ("object.l.contains(80)", "column 18: found no matching overload for 'contains'", "use `VALUE in LIST`"),
         ("object.spec.x.int() > 2", "column 15: int is called incorrectly", "use int(VALUE)"),
         (
             "math.greatest(1, 2, 3) > 2",

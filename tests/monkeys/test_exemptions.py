@@ -137,7 +137,7 @@ def test_a_mistake_in_a_configured_exemption_is_explained() -> None:
     exemption = {"rule": "replicas", "reason": "runs at night", "until": "2027-03-31"}
     for change, message in (
         ({"rule": "replica"}, "unknown rule replica"),
-        ({"rule": ["replicas"]}, "is not a single rule name"),
+        ({"rule": ["replicas"]}, "expected one rule name, got"),
         ({"until": "soon"}, "soon is not a valid date"),
         ({"reason": " "}, "the reason is missing"),
     ):

@@ -103,7 +103,7 @@ def test_a_query_is_filled_with_the_values_of_the_target() -> None:
             pod(),
             (
                 "has no value for $node; remove the placeholder from the query, "
-                "or limit this probe to monkeys whose targets have a value for it"
+                "or use this probe only with monkeys whose targets can fill in the placeholder"
             ),
         ),
         ('up{a="$name"}', pod("\ud800"), "cannot be used in a query"),

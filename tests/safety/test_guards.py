@@ -86,7 +86,7 @@ def test_a_fault_that_destroys_something_for_good_must_be_allowed_by_name() -> N
     assert "permanently destroys the target" in denied(guard(scene(instance(), "pod-evict")))
     assert "cannot determine whether odd is reversible" in denied(guard(scene(kind="odd")))
     assert denied(guard(scene(kind="volume-wipe"))) == (
-        "volume-wipe cannot be undone and is not listed in safety.allow_irreversible (empty)"
+        "volume-wipe cannot be undone and is not listed in safety.allow_irreversible (current value: empty)"
     )
     named = IrreversibleGuard(kinds, frozenset({"volume-wipe"}))
     assert allowed(named(scene(kind="volume-wipe"))) == "volume-wipe is in safety.allow_irreversible (volume-wipe)"
@@ -187,7 +187,7 @@ def test_select_tells_when_a_target_is_old_enough_for_all_monkeys() -> None:
     [
         (Segment(namespaces=("sh*",)), pod(), "namespace shop is in segment.namespaces (sh*)"),
         (Segment(version="v=2.*"), pod(labels={"v": "2.1"}), "v=2.1 is in segment.version (v=2.*)"),
-        (Segment(percent=100), pod(), "the target is within the 100% selected by segment.percent"),
+        (Segment(percent=100), pod(), "the target is in the 100% of groups selected by segment.percent"),
         (Segment(zones=("eu-*",)), pod(facts={"places": {"zone": ["eu-1a"]}}), "zone eu-1a is in segment.zones (eu-*)"),
     ],
 )
@@ -210,7 +210,7 @@ def test_a_segment_of_zones_alone_is_not_called_missing() -> None:
         (Segment(namespaces=("*",)), node(), "the target is not namespaced, so it is not in segment.namespaces (*)"),
         (Segment(version="v=2.*"), pod(labels={"v": "20.1"}), "v=20.1 is not in segment.version (v=2.*)"),
         (Segment(version="v=2.*"), pod(), "the target has no v label, so it is not in segment.version (v=2.*)"),
-        (Segment(percent=1, salt="x"), pod(), "the target is outside the 1% selected by segment.percent, salt x"),
+        (Segment(percent=1, salt="x"), pod(), "the target is not in the 1% of groups selected by segment.percent, salt x"),
         (Segment(zones=("eu-1a",)), pod(facts={"places": {"zone": ["eu-1a", "b"]}}), "zone b is not in segment.zones (eu-1a)"),
         (Segment(zones=("*",)), pod(facts={"places": {"zone": []}}), "the target has no zone, so the target is not in segment.zones (*)"),
         (Segment(zones=("*",)), pod(), "the target's zone is unknown, so the target is not in segment.zones (*)"),

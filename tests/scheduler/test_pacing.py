@@ -89,5 +89,5 @@ def test_no_group_has_its_turn_while_holidays_are_unknown() -> None:
 def test_a_pace_that_the_schedule_cannot_keep_is_reported() -> None:
     assert pacing(DAILY).find_conflict("pods", Pace(3, 3, True, steady=True)) == ""
     pace = Pace(3, 1, True, steady=True)
-    assert "at most one fault per workload every 5" in pacing(WEEKLY).find_conflict("pods", pace)
+    assert "each workload can have at most one fault every 5" in pacing(WEEKLY).find_conflict("pods", pace)
     assert "never runs on working days" in pacing(AT_WEEKENDS).find_conflict("pods", pace)

@@ -65,7 +65,7 @@ def test_a_spared_workload_drops_the_run(shop: Shop, chat: Receiver) -> None:
         key, value = next(word for word in command if word.startswith(SPARE_ON)).split("=")
         shop.annotate("Deployment", "web", key, value)
         reason = agent.run(at)
-        assert reason.startswith("None of the targets announced for this run (deployment shop/web)")
+        assert reason.startswith("The targets announced for this run (deployment shop/web) are no longer eligible")
         assert f"{SPARE_ON}={value} on Deployment web excludes the target from faults" in reason
     assert shop.evictions() == 0
 

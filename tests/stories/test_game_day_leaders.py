@@ -64,7 +64,9 @@ def test_a_second_start_ends_with_the_result_of_the_day(shop: Shop, capsys: pyte
     file, printed = shop.folder / "day.yaml", list[str]()
     with leading_day(shop, ASKING, "{monkey: pods, target: shop/checkout}") as team:
         team.waits(2)
-        with pytest.raises(UsageError, match=f"ann is still running game day {team.id}, .* same file: stop it with"):
+        with pytest.raises(
+            UsageError, match=f"ann is still running game day {team.id}, .* same file: stop the game day with"
+        ):
             gameday(file, config=shop.config, restart=True)
         assert gameday(file, config=shop.config, dry_run=True) == 3, "a dry run is a day of its own"
         capsys.readouterr()

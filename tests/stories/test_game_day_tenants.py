@@ -117,7 +117,7 @@ def test_an_object_that_was_refused_does_not_start_when_its_monkey_is_released_l
         ("monkeys: [pod]", "unknown monkey 'pod'; did you mean pods?"),
         (
             "probes: {a: {node_pressure: true}}",
-            "this probe requires a target, but game days run probes without a target",
+            "this probe requires a target, but game days do not pass a target to their probes",
         ),
         (
             """probes: {a: {prometheus: "http://p", query: 'up{pod="$name"}', min: 1}}""",

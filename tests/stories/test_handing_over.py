@@ -124,7 +124,10 @@ def test_the_agent_counts_and_not_its_file(shop: Shop, capsys: pytest.CaptureFix
     with shop.app() as app, running_agent(app):
         shop.configure(EVICT_PODS, safety="min_age: 1d")
         publish_refusal(app.context.fleet_access, UsageError("notices[0] is wrong"))
-        with pytest.raises(UsageError, match="is using the previous version: notices.0. is wrong"):
+        with pytest.raises(
+            UsageError,
+            match=r"is still using the previous version of \S+, because it rejected the new one: notices.0. is wrong",
+        ):
             once("pods", config=shop.config)
         capsys.readouterr()
         status(config=shop.config)

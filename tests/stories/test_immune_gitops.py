@@ -84,7 +84,10 @@ def test_each_tool_is_recognised_by_what_it_leaves(shop: Shop, page: HealthPage,
         release(shop, labels=OPTED_IN, annotations={"simian-army/commit": COMMIT})
         break_page(system, page)
         assert image(shop) == NEW
-        assert f"{tool} deploys this workload and would undo a rollback: revert commit {COMMIT} in" in outcomes(app)[0]
+        assert (
+            f"this workload is deployed by {tool}, which would undo a rollback: revert commit {COMMIT} in"
+            in outcomes(app)[0]
+        )
 
 
 def test_hook_and_notice_get_the_same_facts_after_they_are_recorded(shop: Shop, page: HealthPage) -> None:

@@ -30,11 +30,11 @@ def test_check_refuses_the_notices_and_the_address_that_run_refuses(
         for more, problem in (
             (
                 notices("slak://127.0.0.1"),
-                "notices[0].with.urls[0]: the URL (not shown) is incomplete or refers to an unknown service",
+                "notices[0].with.urls[0]: the URL (redacted) is incomplete or refers to an unknown service",
             ),
             (
                 notices("slack://short"),
-                "notices[0].with.urls[0]: the URL (not shown) is incomplete or refers to an unknown service",
+                "notices[0].with.urls[0]: the URL (redacted) is incomplete or refers to an unknown service",
             ),
             (f'observe: {{listen: "{address}"}}', f"observe.listen: cannot listen on {address}"),
         ):

@@ -198,7 +198,7 @@ def test_an_unknown_name_passes_only_as_new(shop: Shop) -> None:
     misspelled = ask(shop, "shop/wbe", "--wait", "1h")
     assert (misspelled["exit_code"], misspelled["known"]) == (4, False)
     assert (
-        "did you mean shop/web? If the workload is new or is not covered by fault injection, pass --allow-new"
+        "did you mean shop/web? If the workload is new or is not tested with fault injection, pass --allow-new"
         in misspelled["reason"]
     )
     new = ask(shop, "shop/wishlist", "--allow-new")

@@ -226,7 +226,7 @@ def test_the_server_ends_without_waiting_for_an_answer(tmp_path: Path) -> None:
         (("secret: SECRET", "secret: a/b"), "simian.yaml:5 comparisons.web.secret: must consist of 16 to 200 letters"),
         (
             ("secret: SECRET", "last: 2m"),
-            "comparisons.web.last: 2 min is too short to collect enough samples after `warm_up`; use 5 min or more",
+            "comparisons.web.last: 2 min does not leave enough time to collect samples after `warm_up`; use 5 min or more",
         ),
         (("secret: SECRET", "control: [a]"), "comparisons.web.control: `control` cannot be used with `prometheus`"),
         (("cart:", "My Cart:"), "simian.yaml:9 comparisons.My Cart: this name cannot be used in a URL"),

@@ -89,4 +89,6 @@ def test_without_the_ledger_nothing_passes(agent: Judge, monkeypatch, latency: f
     agent.release("v1", latency)
     answer = agent.after(8 * MINUTE, "new=v1&old=v0")
     assert answer["verdict"] == verdict
-    assert answer["reason"].endswith("cumulative regressions could not be checked: the ledger does not answer")
+    assert answer["reason"].endswith(
+        "could not check for regressions that accumulate across releases: the ledger does not answer"
+    )

@@ -132,4 +132,4 @@ def test_port_in_use_is_a_configuration_error(tmp_path):
 
 def test_documentation_has_the_limits():
     page = Path("docs/guides/monitoring.md").read_text()
-    assert f"{LIMITS.connections} at a time, each within {LIMITS.seconds:g} s" in page
+    assert f"{LIMITS.connections} at a time, each with a {LIMITS.seconds:g} s timeout" in page

@@ -132,7 +132,7 @@ def _about_share(max_percent: int, pods: int) -> OddSetting:
     count = "1 pod" if pods == 1 else f"{pods} pods"
     hint = f"run {-(-100 // max_percent)} or more pods per workload"
     if pods > 1:
-        hint += f", or set `max_percent` to {-(-100 // pods)} if that is safe for every workload"
+        hint += f", or raise `max_percent` to {-(-100 // pods)} if that percentage is safe for all your workloads"
     return "safety.budget.max_percent", f"{max_percent}% of the largest workload ({count}) rounds down to 0 pods", hint
 
 

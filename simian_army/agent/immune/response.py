@@ -167,7 +167,9 @@ class Responder(Value):
         deployment = argo.referenced_deployment(cluster, rollout, found) if is_argo else None
         tool = deployer_of(found) or deployer_of(deployment or {})
         change = f"commit {rollout.commit}" if rollout.commit else "the change"
-        in_git = tool and f"{tool} deploys this workload and would undo a rollback: revert {change} in Git"
+        in_git = (
+            tool and f"this workload is deployed by {tool}, which would undo a rollback: revert {change} in Git instead"
+        )
         can_abort = is_argo and self.rollback and argo.is_under_way(found)
         if tool and not (self.hook or can_abort):
             raise Refused(in_git)

@@ -35,7 +35,8 @@ FailOnOption = Annotated[
         "--fail-on",
         help="With `unanalysed`, exit with code 1 if an earlier failed run has not been analysed (see `simian "
         "analyse`) or a fault could not be reverted. With `not-tested`, also exit with code 1 if nothing was "
-        "tested. Only earlier runs on the same target count (or runs of the same monkey, if no target is given).",
+        "tested. Earlier runs are considered only if they had the same target (or the same monkey, if no target "
+        "is given).",
     ),
 ]
 

@@ -89,7 +89,7 @@ _amount = partial(Param, int, least=0, most=1_000_000_000)
 
 PARAMS: Mapping[str, Param] = {
     "latency": _delay("delay to add; defaults to 200 ms, or to 0 if another toxic is set"),
-    "jitter": _delay("random variation of the delay", default=0),
+    "jitter": _delay("random variation in the delay", default=0),
     "bandwidth": _amount("maximum data rate per connection", least=1, unit="KB/s"),
     "timeout": _delay(
         "how long to keep dropping data before closing the connection; if 0, data is dropped until the fault ends"
@@ -153,7 +153,7 @@ def check_toxics(fault: Fault) -> None:
         problem = "toxiproxy would drop unsent data on every connection, not just the ones it resets"
         advice = "remove `toxicity`, or use `data_limit: 0` to close a fraction of the connections without a reset"
         raise Refused(
-            f"`reset` cannot be combined with a toxicity of {fault.params['toxicity']:g}, because {problem}; {advice}"
+            f"`reset` cannot be combined with `toxicity: {fault.params['toxicity']:g}`, because {problem}; {advice}"
         )
 
 

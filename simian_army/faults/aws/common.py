@@ -60,7 +60,7 @@ def node_refusal(obj: Json) -> str:
     if not tag:
         return ""
     advice = "use node-drain or zone-outage instead"
-    return f"a Kubernetes node (tag {tag}), which may run pods that have not opted in: {advice}"
+    return f"a Kubernetes node (tag {tag}) that might be running pods that have not opted in: {advice}"
 
 
 def expect_free(port: AwsPort, fault: Fault) -> dict[str, Any]:

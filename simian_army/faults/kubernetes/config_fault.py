@@ -43,8 +43,8 @@ class ConfigFault(KeyFault):
         "key": KEY,
         "change": replace(
             CHANGE,
-            meaning=f"{CHANGE.meaning}. `dns` replaces host names with nonexistent ones in URLs, HOST:PORT pairs, and "
-            "values that contain only host names",
+            meaning=f"{CHANGE.meaning}. `dns` replaces host names with nonexistent ones. It applies to URLs, HOST:PORT "
+            "pairs, and values that consist only of host names",
             choices=(*CHANGE.choices, "dns"),
         ),
         "value": VALUE,

@@ -88,7 +88,7 @@ class ContainerKill(MomentaryFault):
         restarts = container_status(pod, str(undo.get("container"))).get("restartCount") or 0
         before = undo.get("restarts", restarts)
         detail = (
-            f"{undo.get('container')} has restarted {counted(restarts, 'time')} in total (the restart count was "
-            f"{before} before the fault)"
+            f"container {undo.get('container')} has now restarted {counted(restarts, 'time')}, compared with {before} "
+            "before the fault"
         )
         return Evidence(restarts > before, detail, under_way=restarts <= before)

@@ -57,7 +57,7 @@ class PodFailure(KubernetesFault):
         """Validate the image name."""
         image = fault.params.get("image")
         if image is not None and (not image or image != image.strip()):
-            raise Refused(f"{fault.kind}: image {image!r} must not be empty or have leading or trailing whitespace")
+            raise Refused(f"{fault.kind}: image {image!r} is empty or has leading or trailing whitespace")
 
     def prepare(self, fault: Fault) -> Json | None:
         params = read_params(fault, self.params)

@@ -52,8 +52,8 @@ class RunCommand(MomentaryFault):
         """Check that ``argv`` is not empty and has no empty arguments."""
         if not fault.params["argv"] or not all(fault.params["argv"]):
             raise Refused(
-                f"{fault.kind}: `argv` must be a list of one or more non-empty strings, such as [sync], got "
-                f"{fault.params['argv']!r}"
+                f"{fault.kind}: `argv` must be a list of one or more non-empty strings, such as [sync] (got "
+                f"{fault.params['argv']!r})"
             )
 
     def prepare(self, fault: Fault) -> Json | None:

@@ -44,7 +44,11 @@ class ScaleDown(FieldFault):
     only_removes_pods = True
     restores = ("spec.replicas",)
     params = {
-        "to": Param(int | str, "pods to keep: a number, or a percentage of the current replicas, rounded up", default=0)
+        "to": Param(
+            int | str,
+            "how many pods to keep: a number, or a percentage of the current replicas (rounded up)",
+            default=0,
+        )
     }
     undo = {"replicas": "the original replica count", "to": "the replica count during the fault", "owners": OWNERS}
     permissions = (

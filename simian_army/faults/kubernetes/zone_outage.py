@@ -62,8 +62,8 @@ class ZoneOutage(KubernetesFault):
         "zone": "the name of the zone",
         "struck": "the target's identifier, used to verify the signature of the fault's annotation",
         "bearers": "the UIDs of all nodes that the fault cordons and annotates",
-        "annotated": "for each autoscaler annotation, the nodes that had it before the fault (as indexes into "
-        "`bearers`)",
+        "annotated": "maps each autoscaler annotation to the nodes that already had it before the fault; nodes are "
+        "identified by their index in `bearers`",
     }
     permissions = NodeDrain.permissions
     cluster_permissions = NodeDrain.cluster_permissions

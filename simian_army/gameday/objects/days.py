@@ -125,7 +125,7 @@ class Days(Struct):
         self.abandoned[namespace] = in_background(lambda: self._give_up(day))
 
     def is_busy(self, namespace: str) -> bool:
-        """Return True if a game day is running or being ended in the namespace."""
+        """Return True if a game day is running or stopping in the namespace."""
         return namespace in self.running or (namespace in self.abandoned and not self.abandoned[namespace].done())
 
     def _run(self, plan: GameDayPlan, day: RunningDay, spec: Spec, due: DueDay) -> None:

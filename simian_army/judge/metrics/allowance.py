@@ -57,7 +57,7 @@ class Allowance(Value):
             )
         if allowance.percent and allowance.number <= -100:
             raise ValueError(
-                f"a threshold of {quoted(value)} can never be exceeded, because it allows a decrease of 100% or more: "
+                f"a threshold of {quoted(value)} allows a drop of 100% or more, so the metric could never fail: "
                 f"{EXAMPLES}"
             )
         return allowance

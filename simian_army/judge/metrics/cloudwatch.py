@@ -80,7 +80,10 @@ class CloudWatchMetrics(Value):
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]
         clients = [client for client in clients if client.scope == scope] or clients
         if len(clients) != 1:
-            raise PlatformError(f"{len(clients)} regions match {', '.join(self.regions)}: specify exactly one region")
+            raise PlatformError(
+                f"found {len(clients)} configured regions matching {', '.join(self.regions)}: specify exactly one "
+                "region"
+            )
         return clients[0]
 
 

@@ -57,8 +57,8 @@ def refuse_counter(
         return
     if all(_rises(values) >= ENOUGH and _is_whole(values) for values in groups):
         fix = (
-            "compare its rate() instead. This check applies only to whole numbers, so if the metric is actually a "
-            "gauge, divide it by 1e6 to bypass the check"
+            "compare its rate() instead. If the metric is actually a gauge, divide it by 1e6 so that its values are "
+            "no longer whole numbers and it is not mistaken for a counter"
         )
         raise UsageError(f"{name} looks like a cumulative counter, so its raw values cannot be compared: {fix}")
     if counter := find_counter():

@@ -83,7 +83,9 @@ def refuse_overlap(first: str, second: str, names: Iterable[str]) -> None:
         shared = [next(_shared_values(a, b, likely), None) for a, b in matchers if a != b]
         if shared and None not in shared:
             fix = 'use an exact pattern, such as "$members" or, for pods, "$members-[a-z0-9]+-[a-z0-9]+"'
-            raise UsageError(f"the queries for both groups select the same series, such as {quoted(shared[0])}: {fix}")
+            raise UsageError(
+                f"the two groups' queries return some of the same series, such as {quoted(shared[0])}: {fix}"
+            )
 
 
 def _shared_values(one: tuple[str, str], other: tuple[str, str], likely: Iterable[str]) -> Iterator[str]:

@@ -137,7 +137,7 @@ def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, st
     Raises:
         UsageError: the query failed, was not a range query, or has an empty or partial result.
     """
-    not_a_range = f"{file} is not the response to a Prometheus range query: save the output of /api/v1/query_range"
+    not_a_range = f"{file} does not contain a Prometheus range query response: save the output of /api/v1/query_range"
     try:
         response = _decoder.decode(text)
     except (msgspec.DecodeError, RecursionError):
@@ -149,7 +149,8 @@ def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, st
         raise UsageError(not_a_range)
     if not response.data.result:
         raise UsageError(
-            f"{file} is a Prometheus response with no series: to treat that as 0, add `or vector(0)` to the query"
+            f"the Prometheus response in {file} contains no series: to treat an empty result as 0, add `or vector(0)` "
+            "to the query"
         )
     found: dict[str, list[tuple[float, str]]] = {}
     for series in response.data.result:

@@ -87,8 +87,8 @@ class Measured(Value):
                 if begins := _first_sample(self.affected[name]):
                     last = len(self.affected[name]) - begins
                     without += (
-                        f"; the data for the new release covers only the last {last} samples. If that release started "
-                        "partway through the period, compare a shorter period"
+                        f"; the new release has data for only the last {last} samples. If it was deployed partway "
+                        "through the period, compare a shorter period"
                     )
                 yield f"{without}. To treat missing data as 0 (useful for error counts), {ways}"
                 return

@@ -46,7 +46,7 @@ class AppriseNotifier:
 
     def wrong(self) -> list[tuple[str, str, str]]:
         """Return the configuration key, the problem and a suggested fix for each URL that Apprise cannot parse."""
-        problem = "the URL (not shown) is incomplete or refers to an unknown service"
+        problem = "the URL (redacted) is incomplete or refers to an unknown service"
         suggestion = "see the Apprise documentation for the URL format"
         services = enumerate(self._services())
         return [(f"urls[{number}]", problem, suggestion) for number, service in services if service is None]

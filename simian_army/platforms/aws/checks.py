@@ -186,7 +186,7 @@ def _check_changes(
         yield result
     untried = [action for action in actions if action not in tried]
     if untried:
-        why = "there is no instance to test with" if {*untried} & {*DRY, *NEED_INSTANCE} else "no dry run is available"
+        why = "there is no instance to test with" if {*untried} & {*DRY, *NEED_INSTANCE} else "no dry-run check exists"
         yield Evidence(holds=True, detail=f"{region_client.scope}: not tested ({why}): {', '.join(untried)}")
 
 

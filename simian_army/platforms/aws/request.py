@@ -99,7 +99,7 @@ def error_of(call: Call, error: Exception) -> SimianError:
 
 def unexpected_answer(call: Call, why: str) -> SimianError:
     """Return the error to raise for a response that does not appear to be from AWS, such as a proxy's web page."""
-    text = f"{call}: the response does not appear to be from AWS ({why}); check the endpoint and any proxy"
+    text = f"{call}: the response does not appear to be from AWS ({why}); check the endpoint and your proxy settings"
     return Unknown(f"{text}; {_PERHAPS}") if call.act else PlatformError(text)
 
 

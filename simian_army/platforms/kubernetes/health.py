@@ -53,8 +53,8 @@ def _statefulset(workload: Json) -> str:
     new, wanted = _number(workload, "status.updatedReplicas"), _number(workload, "spec.replicas")
     if at(workload, "spec.updateStrategy.type") == "OnDelete":
         return (
-            f"a deleted pod would be recreated at revision {after} (the update strategy is OnDelete, and {new} of "
-            f"{wanted} pods are updated)"
+            f"an update is pending, so a deleted pod would be recreated with the new revision {after} (the update "
+            f"strategy is OnDelete, and {new} of {wanted} pods are updated)"
         )
     partition = _number(workload, "spec.updateStrategy.rollingUpdate.partition")
     if partition and new >= wanted - partition:

@@ -83,7 +83,10 @@ class ProxyServer:
             return str(unquoted[1], "ascii")
         version = object_of(call, answer).get("version")
         if not isinstance(version, str):
-            raise PlatformError(f"{call}: the response has no version, so this is not toxiproxy; check the endpoint")
+            raise PlatformError(
+                f"{call}: the response does not include a version, so this is not a toxiproxy server; check the "
+                "endpoint"
+            )
         return version
 
     def proxies(self) -> list[dict[str, Any]]:

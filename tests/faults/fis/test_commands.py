@@ -53,7 +53,7 @@ def test_check_tries_all_but_the_start_and_the_tags(account: Account, capsys: py
         assert check(config=account.configure()) == 1
     found = printed(capsys)
     assert "add the action fis:StopExperiment to the IAM policy" in found
-    assert "(no dry run is available): fis:StartExperiment, fis:TagResource, fis:UntagResource " in found
+    assert "(no dry-run check exists): fis:StartExperiment, fis:TagResource, fis:UntagResource " in found
     assert "1 problem" in found
 
 

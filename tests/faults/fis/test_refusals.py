@@ -84,7 +84,7 @@ def changed(base: Step, action: dict[str, Any] | None = None, **target: Any) -> 
         ([tagged("eks:pod-delete", "aws:eks:pod", "web")], {}, "aws:eks:pod, so its opt-in status cannot be checked"),
         ([tagged("fis:inject-api-internal-error", fis.ROLE, "web")], {}, "list the roles in resourceArns"),
         ([({"actionId": "aws:ssm:start-automation-execution"}, {})], {}, "has no target"),
-        ([({"actionId": "aws:fis:wait", "parameters": MINUTE}, {})], {}, "only wait or check alarms"),
+        ([({"actionId": "aws:fis:wait", "parameters": MINUTE}, {})], {}, "only wait and alarm-check actions"),
         ([stress("web", seconds=600)], {}, "could keep running after the experiment"),
         ([stress("nobody")], {}, "target a selects no resources (0 matched, and the selection mode is ALL)"),
         ([stress("web", "PERCENT(30)")], {}, "no resources (3 matched, and the selection mode is PERCENT(30))"),
@@ -99,7 +99,7 @@ def changed(base: Step, action: dict[str, Any] | None = None, **target: Any) -> 
         (
             [stress("web")],
             {"stopConditions": [{"source": "aws:cloudwatch:alarm", "value": arn("cloudwatch", "alarm:deleted")}]},
-            "alarm deleted does not exist",
+            "alarm deleted, used as a stop condition, does not exist",
         ),
     ],
 )

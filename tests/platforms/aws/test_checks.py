@@ -27,7 +27,7 @@ def test_each_permission_is_tried_and_nothing_is_changed(world: World) -> None:
         f"account {HOME}: authenticated as arn:aws:sts::{HOME}:",
         *(f"{HOME}/{region}: ec2:DescribeInstances" for region in (NORTH, SOUTH)),
         *(f"{HOME}/{NORTH}: ec2:{action} (dry run on {name})" for action in actions),
-        f"{HOME}/{NORTH}: not tested (no dry run is available): autoscaling:",
+        f"{HOME}/{NORTH}: not tested (no dry-run check exists): autoscaling:",
         f"{HOME}/{SOUTH}: not tested (there is no instance to test with): autoscaling:",
         "scheduler:DeleteSchedule (tested on a nonexistent resource)",
         "iam:PassRole, kms:DescribeKey, scheduler:CreateSchedule",

@@ -180,7 +180,7 @@ def test_the_event_of_an_instance_is_proof_before_its_new_zone_shows(world: Worl
     inject(aws, fault := prepared(aws, INSTANCE))
     assert [(seen.holds, seen.detail) for seen in (observe(aws, fault) for _ in range(3))] == [
         (False, "the writer is still in eu-west-1a, and the instance is rebooting"),
-        (True, "AWS reports that the standby has taken over from the writer in eu-west-1a"),
+        (True, "AWS reports that the standby has taken over from the previous writer (in eu-west-1a)"),
         (True, "the standby in eu-west-1b has taken over from the writer in eu-west-1a"),
     ]
 

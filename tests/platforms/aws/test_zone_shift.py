@@ -88,7 +88,7 @@ def test_resources_that_are_shifted_at_once_leave_the_same_zone(world: ZonalWorl
     world.scaling_groups.make("web", OPTED_IN)
     injected(aws, zone=A)
     assert "only one zone can be shifted at a time" in refusal(aws, "web", "asg", zone=B)
-    assert "another fault is already active: run 'run-1' of fleet 'shop'" in refusal(aws)
+    assert "another fault is already active (run 'run-1', fleet 'shop')" in refusal(aws)
     injected(aws, "web", "asg")
     assert world.left_zones() == [A, A]
 
@@ -207,7 +207,7 @@ def test_a_cluster_needs_the_word_of_its_owner_and_of_the_fleet(world: ZonalWorl
     assert "must include `all_pods_of: [prod]`" in refusal(aws, "prod", "eks-cluster")
     assert "must include `all_pods_of: [prod]`" in refusal(aws, "prod", "eks-cluster", all_pods_of=["test"])
     fault = prepared(aws, "prod", "eks-cluster", all_pods_of=["prod"])
-    assert "including pods that have not opted in" in ZoneShift(aws).warnings(fault)[0]
+    assert "even those that have not opted in" in ZoneShift(aws).warnings(fault)[0]
     world.clusters.tag(fault.target, {"simian-army/chaos.zone-shift": None})
     reason, command, _ = refusal(aws, "prod", "eks-cluster", all_pods_of=["prod"]).split("`")
     assert "owner must opt in on behalf of all pods" in reason

@@ -126,7 +126,7 @@ CHANGING = [
     (
         "StatefulSet",
         workload(REVISIONS, ON_DELETE),
-        "recreated at revision db-2 (the update strategy is OnDelete, and 0 of 3 pods are updated",
+        "recreated with the new revision db-2 (the update strategy is OnDelete, and 0 of 3 pods are updated",
     ),
     ("DaemonSet", workload({"currentNumberScheduled": 4}), "a rollout is in progress: 0 of 4 pods are updated"),
 ]

@@ -46,7 +46,7 @@ class DbFailover(MomentaryFault):
         "to": Param(str, "the reader instance to promote; by default, AWS chooses one", example="orders-2"),
         "shard": Param(
             str,
-            "ID of the cache shard to fail over, as a quoted string; by default, a shard is chosen at random each day",
+            "ID of the cache shard to fail over, as a quoted string; defaults to a random shard, chosen once per day",
             example="0001",
         ),
         "accept": Param(
@@ -57,7 +57,8 @@ class DbFailover(MomentaryFault):
         ),
     }
     undo: ClassVar[Mapping[str, str]] = {
-        "writer": "the original writer's name, or its zone for a Multi-AZ instance; empty for caches in cluster mode",
+        "writer": "the name of the original writer (for a Multi-AZ instance, the writer's zone); empty for caches in "
+        "cluster mode",
         "shard": "the ID of the cache shard to fail over",
         "since": "the failover's start time, used to ignore earlier AWS events",
         "accepted": "descriptions of the failover risks that the user accepted",

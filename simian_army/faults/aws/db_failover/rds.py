@@ -189,8 +189,8 @@ class InstanceFailover(_RdsFailover):
         events = self._events("db-instance", now - _RECENT)
         if (earlier := last(events, "failover")) and now - earlier.at < REST:
             raise self.refusal(
-                f"the last failover was less than {span(REST)} ago, so AWS might not complete another one; "
-                f"wait until {earlier.at + REST:%H:%M} UTC"
+                f"the last failover was less than {span(REST)} ago, so another failover might not complete; wait "
+                f"until {earlier.at + REST:%H:%M} UTC"
             )
         self._expect_no_blue_green(obj)
         return FailoverPlan({"writer": obj["Members"][0]["zone"], "since": beginning(events, now)}, self._risks(obj))
@@ -209,6 +209,8 @@ class InstanceFailover(_RdsFailover):
         if zone and old and zone != old:
             return Evidence(holds=True, detail=f"the standby in {zone} has taken over from the writer in {old}")
         if last(events, *_COMPLETED):  # AWS shows the new zone minutes later
-            return Evidence(holds=True, detail=f"AWS reports that the standby has taken over from the writer in {old}")
+            return Evidence(
+                holds=True, detail=f"AWS reports that the standby has taken over from the previous writer (in {old})"
+            )
         detail = f"the writer is still in {old}"
         return self._unchanged(events, detail, f"the instance is {status}", is_at_rest=status == "available")

@@ -68,8 +68,9 @@ class Fis(Value):
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
-        "checked": "concatenated short hashes of the resources that FIS is allowed to select",
-        "databases": "the original primary of each database that FIS may select; omitted if there are no databases",
+        "checked": "the resources that FIS is allowed to select, stored as a single string of short hashes",
+        "databases": "the original primary of each database that FIS is allowed to select; omitted if there are no "
+        "databases",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -156,7 +157,7 @@ class Fis(Value):
         if any(other.kind == "network-interface" and other.facts.get(fis.IS_DATABASE) for other in fault.others):
             yield (
                 "a target subnet contains a database or cache; Simian Army will not check whether that resource has "
-                "a standby or recovers from the fault"
+                "a standby, or whether it recovers from the fault"
             )
         types = {target.resource_type for target in template.targets.values()}
         if fis.ROLE in types:

@@ -40,7 +40,7 @@ def of_template(template: Template, scope: str) -> Iterator[str]:
     if not template.alarms:
         yield "the template has no stop condition: add a CloudWatch alarm"
     if all(action.is_passive for action in template.actions.values()):
-        yield "the template's actions only wait or check alarms: add an action that injects a fault"
+        yield "the template has only wait and alarm-check actions: add an action that injects a fault"
     for name, action in template.actions.items():
         yield from (f"{action_name(name, action)} {reason}" for reason in _of_action(action, template))
     for name, target in template.targets.items():
@@ -149,7 +149,10 @@ def of_account(template: Template, region: AwsRegion) -> Iterator[str]:
     states = {alarm.get("AlarmArn"): alarm.get("StateValue") for alarm in alarms}
     for arn, name in zip(template.alarms, names, strict=True):
         if arn not in states:
-            yield f"the stop condition alarm {maybe_quoted(name)} does not exist in this region: use another alarm"
+            yield (
+                f"the alarm {maybe_quoted(name)}, used as a stop condition, does not exist in this region: use "
+                "another alarm"
+            )
         elif states[arn] != "OK":  # FIS would fail the experiment before its first action
             hint = "" if states[arn] == "ALARM" else ", or set the alarm's TreatMissingData to notBreaching"
             yield f"the stop condition alarm {maybe_quoted(name)} is in state {states[arn]}: wait until it is OK{hint}"

@@ -32,8 +32,9 @@ _ZONE = r"[a-z]+(-[a-z]+)+-\d+[a-z]|[a-z]+\d+-az\d+"
 _EFFECTS = {
     LoadBalancers.kind: "no new requests will go to {zone}, which has {there} of the {total} healthy targets",
     EksClusters.kind: (
-        "pods in {zone} ({there} of {total} nodes) will stop receiving traffic, including pods that have not opted "
-        "in. No new pods will start in that zone. EKS may take several minutes to apply or undo the shift"
+        "all pods in {zone}, which has {there} of the {total} nodes, will stop receiving traffic, even those that "
+        "have not opted in. No new pods will start in that zone. EKS may take several minutes to apply or undo the "
+        "shift"
     ),
     "asg": (
         "the Auto Scaling group will stop scaling in, and will not launch instances in {zone}. Existing instances in "
@@ -67,8 +68,8 @@ class ZoneShift(Value):
     params: ClassVar[Params] = {
         "zone": Param(
             str,
-            "zone name or ID; defaults to the zone of an active `zone-shift` fault, if there is one; otherwise, "
-            "zones are chosen in rotation",
+            "zone name or ID. By default, the zone of any active `zone-shift` fault is reused, or else the zones are "
+            "used in rotation",
             example="eu-west-1a",
         ),
         "max_percent": Param(
@@ -82,7 +83,7 @@ class ZoneShift(Value):
         ),
         "all_pods_of": Param(
             list[str],
-            "EKS clusters (names or patterns) in which the fault may affect pods that have not opted in",
+            "names or patterns of EKS clusters where the fault may affect pods even if they have not opted in",
             example=["shop"],
         ),
     }
@@ -177,7 +178,11 @@ class ZoneShift(Value):
         if status != "APPLIED":
             return Evidence(holds=False, detail=f"ARC has not applied the zonal shift {name} (status: {status})")
         if weight:
-            return Evidence(holds=False, detail=f"ARC still routes traffic to {zone}", under_way=True)
+            return Evidence(
+                holds=False,
+                detail=f"Application Recovery Controller (ARC) has not yet shifted traffic away from {zone}",
+                under_way=True,
+            )
         return Evidence(holds=True, detail=f"ARC shifted traffic away from {zone} (zonal shift {name})")
 
     def ends_because(self, fault: Fault) -> str:
@@ -251,7 +256,7 @@ class ZoneShift(Value):
         for shift in shifts:
             if (mark := shift.mark) and shift.resource == target.id:
                 raise Refused(
-                    f"{target}: another fault is already active: run {quoted(mark.run)} of fleet {quoted(mark.fleet)}"
+                    f"{target}: another fault is already active (run {quoted(mark.run)}, fleet {quoted(mark.fleet)})"
                 )
         if second := _second_zone(zone, shifts):
             raise Refused(f"{target}: {second}; wait until that shift ends, or use the same zone")

@@ -48,7 +48,9 @@ def shift_of_others(region: AwsRegion, shifts: Sequence[Shift]) -> str:
         if shift.type == "ZONAL_AUTOSHIFT":
             return _AUTOSHIFT.format(shift.zone)
         who = _STARTED_BY.get(shift.type, "another user")
-        return f"{who} is shifting {shift.resource} away from {shift.zone} (comment: {quoted(shift.comment)})"
+        return (
+            f"{who} is shifting traffic for {shift.resource} away from {shift.zone} (comment: {quoted(shift.comment)})"
+        )
     return ""
 
 

@@ -82,7 +82,7 @@ def why_no_greeting(ports: Sequence[int]) -> str:
     """Explain why none of these ports can be probed, for use when ``find_greeting`` returns None."""
     if blocking := [_BLOCK_CLIENTS[port] for port in ports if port in _BLOCK_CLIENTS]:
         return f"the probe is skipped because {blocking[0]} may block clients that connect without logging in"
-    return f"the protocol of port {ports[0]} is unknown; specify a protocol in the `probe` parameter"
+    return f"cannot determine the protocol used on port {ports[0]}; specify the protocol in the `probe` parameter"
 
 
 # Tenants write readiness probes, so a probe whose path or Host header is not plain ASCII is ignored.

@@ -76,7 +76,9 @@ class Isolation(Value):
 def _peers(fault: Fault) -> dict[str, str]:
     peers = fault.params.get("peers") or {}
     if not all(KEY.fullmatch(key) and VALUE.fullmatch(value) for key, value in peers.items()):
-        raise Refused(f"{fault.kind}: `peers` must be valid pod labels, such as {{app: cart}}, got {peers!r}")
+        raise Refused(
+            f"{fault.kind}: `peers` must be a mapping of valid pod labels, such as {{app: cart}}; got {peers!r}"
+        )
     return dict(peers)
 
 

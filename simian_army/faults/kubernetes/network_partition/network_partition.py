@@ -51,7 +51,7 @@ class NetworkPartition(KubernetesFault):
         "peers": Param(
             dict[str, str],
             "block traffic between the target and pods with these labels, in any namespace; traffic to or from "
-            "addresses that do not belong to a pod is also blocked",
+            "non-pod IP addresses is also blocked",
             example={"app": "cart"},
         ),
         "cidrs": Param(
@@ -64,7 +64,7 @@ class NetworkPartition(KubernetesFault):
         ),
     }
     undo = {
-        "label": f"the value that the fault sets for the pod's {LABEL} label",
+        "label": f"the value of the {LABEL} label that the fault sets on the pod",
         "struck": "the target's identifier, used to verify the signature of the fault's annotation",
         "bearers": "the NetworkPolicy created by the fault, as `KIND/NAMESPACE/NAME`",
     }

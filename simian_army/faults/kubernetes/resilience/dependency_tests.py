@@ -92,7 +92,7 @@ def refuse(pod: RunningPod, dependency: Dependency, endpoint: Endpoint) -> Stage
                 f"({failed} of {len(requests)} {endpoint.noun} failed)"
             )
             if window > quiet:
-                evidence += f", but the test was too short ({quiet:g} s) for the liveness probe to fail"
+                evidence += f", but the test was too short ({quiet:g} s) to show whether the liveness probe would fail"
                 return Stage(evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY,), is_complete=False)
             return Stage(
                 evidence, None, (WeaknessId.CRASHES_WITHOUT_DEPENDENCY, WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY)
@@ -160,7 +160,8 @@ def hang(pod: RunningPod, dependency: Dependency, limit: float) -> Stage:
     gave_up = longest() >= normal + SLOW or any(request.error for request in requests)
     if not gave_up and len(requests) < ENOUGH:
         return Stage(
-            "too few requests finished while the dependency hung, so timeouts were not tested", is_complete=False
+            "the timeout test is incomplete, because too few requests finished while the dependency was unresponsive",
+            is_complete=False,
         )
     what = "gave up after" if gave_up else f"served all {len(requests)} requests within"
     evidence = f"{what} {longest():.1f} s while the dependency hung"

@@ -90,9 +90,9 @@ class ResilienceTests(KubernetesFault):
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "attended": Param(
             bool,
-            "set by `simian test` to indicate a manual test. A manual test also treats any Service referenced in the "
-            "pod template or its ConfigMaps as a dependency. It runs even if it could cause errors that appear in "
-            "the workload's metrics",
+            "set by `simian test` to indicate a manual test. In a manual test, every Service referenced in the pod "
+            "template or its ConfigMaps also counts as a dependency, and the test runs even if it could add errors "
+            "to the workload's metrics",
         ),
     }
     undo = {marks.SIGNED_FOR: "the workload", marks.MARKED_OBJECTS: "the test pod"}

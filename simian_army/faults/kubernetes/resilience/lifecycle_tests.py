@@ -41,13 +41,13 @@ _SAME_AS_REAL = "check that the workload can start new pods"
 ADVICE = {
     WeaknessId.DROPS_REQUESTS: "Keep serving requests for a few seconds after the pod starts terminating, until "
     "kube-proxy and load balancers stop routing to it: add a preStop sleep, or delay the shutdown after SIGTERM.",
-    WeaknessId.IGNORES_SIGTERM: "Handle SIGTERM: finish open requests, close clients and timers, and exit. If a shell "
-    "starts the program, use `exec`, so that the signal reaches the program.",
+    WeaknessId.IGNORES_SIGTERM: "Handle SIGTERM: finish in-flight requests, close connections, cancel timers, and "
+    "exit. If the program is started from a shell, use `exec` so that it receives the signal.",
     WeaknessId.READY_TOO_EARLY: "Add a readiness probe that succeeds only once the application can serve requests.",
     WeaknessId.KILLED_WHILE_STARTING: "Add a startup probe that allows enough time for the slowest startup.",
     WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY: "Make the liveness probe check only the process, not its dependencies.",
     WeaknessId.CRASHES_WITHOUT_DEPENDENCY: "Handle connection errors: fail the request, keep running, and reconnect.",
-    WeaknessId.NO_TIMEOUT: "Set connect and read timeouts on the client for this dependency.",
+    WeaknessId.NO_TIMEOUT: "Set connect and read timeouts for calls to this dependency.",
     WeaknessId.NO_RECONNECT: "Reconnect when a connection fails, or use a connection pool that does so automatically.",
 }
 

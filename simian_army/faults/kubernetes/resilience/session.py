@@ -148,7 +148,7 @@ class Session(Struct):
         self.progress.update(self.report, f"trying {change.summary}")
         retest = check_startup(self._start(change.apply(self.template)), endpoint)
         self.template = change.apply(self.template)
-        note = f"The pod needed {change.summary} that allows more time, so the remaining tests also used that probe."
+        note = f"The pod starts slowly, so the remaining tests ran with {change.summary} that allows more time."
         self.report = replace(self.report, notes=(*self.report.notes, note))
         found = weakness(WeaknessId.KILLED_WHILE_STARTING, evidence)
         if not retest.weaknesses and (retest.is_complete or endpoint.lacks_path):

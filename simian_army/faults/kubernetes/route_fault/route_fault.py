@@ -109,7 +109,8 @@ class RouteFault(KubernetesFault):
         routes.expect_in_use(self.port, fault, self._services(fault, routes))
         if taken := [field.pointer for field in routes.fault_fields() if field.value is not None]:
             raise Refused(
-                f"{fault.target} already configures fault injection at {taken[0]}; remove it or choose another target"
+                f"{fault.target} already has fault injection configured at {taken[0]}; remove that setting or choose "
+                "another target"
             )
         new_fault = routes.to_json(_request_fault(**params))
         self.port.try_patch(fault.target, _add_fault(routes, new_fault))
