@@ -1,4 +1,4 @@
-"""The sections ``safety.blackouts`` and ``calendars`` of simian.yaml: periods in which no faults may start."""
+"""The ``safety.blackouts`` and ``calendars`` sections of simian.yaml: periods when no faults may start."""
 
 from __future__ import annotations
 
@@ -180,7 +180,7 @@ def unknown_names(
 ) -> Iterator[tuple[str, str, str]]:
     """Check that the blackouts refer only to calendars and monkeys that exist, and that the calendars are valid.
 
-    Yield each error as (key, message, suggestion).
+    Yield each error as ``(key, message, suggestion)``.
     """
     for number, blackout in enumerate(blackouts):
         where = f"safety.blackouts[{number}]"

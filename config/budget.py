@@ -106,7 +106,7 @@ class MonkeyBudget(Section):
 
 
 class FleetBudget(MonkeyBudget):
-    """Limits on the faults of all monkeys combined. Set a limit to ``null`` to disable it."""
+    """Fault limits for all monkeys combined. Set a limit to ``null`` to disable it."""
 
     concurrent: Limit = 3
     per_day: Annotated[Rate | None, BeforeValidator(_parse_rate)] = Rate.parse(20)

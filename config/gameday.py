@@ -178,7 +178,7 @@ def misplaced_probes(
 ) -> ConfigError | None:
     """Check that a game day's probes use only configured platforms.
 
-    Return a ConfigError that lists the offending probes, or None if there are none.
+    Return a ``ConfigError`` that lists the offending probes, or None if there are none.
     """
     _, lines, _ = read_keys(path, HOW_TO_WRITE)
     wrong = [

@@ -31,7 +31,10 @@ COLUMNS = (
     ("Day", "string", ".status.day", 1),
     ("Message", "string", ".status.message", 1),
 )
-"""The columns of `kubectl get`: name, type, JSON path and priority (1 is shown only with ``-o wide``)."""
+"""The columns that `kubectl get` shows for a GameDay, as ``(name, type, JSON path, priority)``.
+
+Columns with priority 1 appear only with ``-o wide``.
+"""
 
 TEAM_VERBS = {
     "view": ("get", "list", "watch"),
@@ -71,7 +74,7 @@ def definition() -> dict[str, Any]:
 
 
 def team_rules() -> dict[str, list[dict[str, Any]]]:
-    """Return the RBAC rules of the ``view`` and ``edit`` roles for GameDay resources."""
+    """Return the RBAC rules that give the ``view`` and ``edit`` roles access to GameDay resources."""
     about = {"apiGroups": [GAME_DAY.group], "resources": [GAME_DAY.plural]}
     return {role: [{**about, "verbs": list(verbs)}] for role, verbs in TEAM_VERBS.items()}
 

@@ -138,7 +138,7 @@ def read_spec(values: object, namespace: str, settings: Settings) -> GameDaySpec
     Error messages never reveal the names of monkeys or probes that are restricted to other namespaces.
 
     Raises:
-        LocatedError: the spec is invalid. The exception lists every error by its key under ``spec``.
+        LocatedError: the spec is invalid. The exception lists each error with its field path, relative to ``spec``.
     """
     spec = read_section(GameDaySpec, values)
     wrong = list(_check_probes("probes", spec.probes, namespace, settings))

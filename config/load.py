@@ -67,7 +67,7 @@ class LoadedConfig(Value):
 
     @contextmanager
     def locating(self) -> Iterator[None]:
-        """Catch a ConfigError raised in the ``with`` block, fill in any missing file and line, and re-raise it."""
+        """Add any missing file name and line number to a ``ConfigError`` from the ``with`` block, and re-raise it."""
         try:
             yield
         except ConfigError as error:

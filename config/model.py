@@ -18,7 +18,7 @@ from simian_army.core.older_names import KEYS
 from simian_army.core.values import Value, replace
 
 Found: TypeAlias = tuple[str, str, str | None]
-"""A validation error, as (key path, message, suggestion).
+"""A validation error, as ``(key path, message, suggestion)``.
 
 If the suggestion is None, an example value for the key is filled in later.
 """
@@ -33,7 +33,7 @@ ON = "true"
 """An alias for the key ``on``. YAML 1.1 tools such as PyYAML read ``on`` as a boolean and write it back as ``true``."""
 
 REQUIRED: Any = ...
-"""The default that marks a key as required."""
+"""A sentinel default value that marks a configuration key as required."""
 
 F = TypeVar("F", bound=Callable[..., Any])
 V = TypeVar("V", bound=Value)
@@ -117,7 +117,7 @@ class BeforeValidator(Value):
 
 
 class AfterValidator(Value):
-    """``Annotated`` metadata that transforms or rejects a value after it is converted to the type."""
+    """``Annotated`` metadata that transforms or rejects a value after conversion to its declared type."""
 
     function: Callable[[Any], Any]
 
@@ -149,9 +149,10 @@ class SectionValidator(Value):
 
 
 def field_validator(*keys: str, mode: Literal["before", "after"] = "after") -> Callable[[Any], Any]:
-    """Register a class method as the validator of the given attributes. The method returns the validated value.
+    """Register a class method as the validator for the given attributes.
 
-    ``mode`` determines whether it runs before or after the value is converted to its type.
+    The method must return the validated value. ``mode`` determines whether the method runs before or after the value is
+    converted to its type.
     """
     return lambda method: SectionValidator(method.__func__, keys, mode == "before")
 
@@ -265,7 +266,7 @@ def fields_of(section: type[Section]) -> dict[str, FieldInfo]:
 
 @_once
 def _evaluate(section: type[Section], hint: str) -> Any:
-    """Evaluate a section's string annotation to a type."""
+    """Resolve a configuration section's string annotation to a type."""
     module = vars(sys.modules[section.__module__])
     return get_type_hints(SimpleNamespace(__annotations__={"": hint}), module, include_extras=True)[""]
 

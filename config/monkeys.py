@@ -31,7 +31,10 @@ class Approval(Section):
     )
 
     def misplaced(self, on: str) -> list[tuple[str, str, str]]:
-        """Check that the platform ``on`` supports approvals (only Kubernetes does), and return a list of any errors."""
+        """Return a list of errors if the platform named by ``on`` does not support approvals.
+
+        Only Kubernetes supports approvals.
+        """
         if on == "kubernetes":
             return []
         why = f"approval is not supported on {on}, because approvals rely on Kubernetes annotations and RBAC"
@@ -181,7 +184,10 @@ class Stages(Section):
 
 
 class Segment(Section):
-    """The subset of targets that a monkey may affect. Set exactly one of namespaces, zones, version and percent."""
+    """The subset of targets that a monkey may affect.
+
+    Set exactly one of `namespaces`, `zones`, `version` or `percent`.
+    """
 
     WORDS: ClassVar[tuple[str, ...]] = ("namespaces", "zones", "version", "percent")
     namespaces: KubernetesPatterns = Field(default=(), description="Namespaces to include. Kubernetes only.")
@@ -347,7 +353,7 @@ class Select(Section):
         return tuple((kind, patterns) for kind, patterns in (("node", self.nodes), ("zone", self.zones)) if patterns)
 
     def misplaced(self, on: str) -> Iterator[tuple[str, str, str]]:
-        """Yield (key, message, suggestion) for each key that is invalid on the platform ``on``."""
+        """Yield ``(key, message, suggestion)`` for each key that is invalid for the platform named by ``on``."""
         for platform, word in SCOPES.items():
             if platform != on and getattr(self, word):
                 yield f"select.{word}", f"{word} are supported only on {platform}", f"on {on}, use {SCOPES[on]}"

@@ -1,4 +1,4 @@
-"""The sections ``observe`` and ``notices`` of simian.yaml: metrics, health checks and notifications."""
+"""The ``observe`` and ``notices`` sections of ``simian.yaml``: metrics, health checks and notifications."""
 
 from __future__ import annotations
 

@@ -139,8 +139,8 @@ S = TypeVar("S", bound="ProbeSection")
 class ProbeSection(Section):
     """The settings for one probe.
 
-    Set exactly one probe type (prometheus, alertmanager, cloudwatch, http or node_pressure) and the options for that
-    type.
+    Set exactly one probe type (`prometheus`, `alertmanager`, `cloudwatch`, `http` or `node_pressure`) and the options
+    for that type.
     """
 
     KEYS: ClassVar[Mapping[str, frozenset[str]]] = KEYS
@@ -234,7 +234,7 @@ class ProbeSection(Section):
 
     @property
     def seconds(self) -> float:
-        """Return the timeout of one check, in seconds."""
+        """Return the timeout for a single check, in seconds."""
         return self.timeout.total_seconds() if self.timeout else 5.0 if self.cloudwatch else 2.0
 
     def _missing_keys(self, kind: str) -> Iterator[tuple[str, str, str]]:
@@ -259,7 +259,7 @@ class ProbeSection(Section):
             yield "min", f"min ({low:g}) is greater than max ({high:g})", "lower `min` or raise `max`"
 
     def _used_by(self, key: str) -> str:
-        """Describe which kinds of probe use a key."""
+        """Return a hint that lists the probe kinds to which the configuration key ``key`` applies."""
         kinds = [kind for kind, keys in self.KEYS.items() if key in keys or key == kind]
         return f"this key applies only to {' and '.join(kinds)}" if kinds else "remove it"
 

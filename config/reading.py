@@ -136,7 +136,7 @@ def _sections_in(kind: Any) -> Iterator[type[Section]]:
 
 
 def _refuse_contradiction(given: Sequence[tuple[str, Any]]) -> None:
-    """Raise ValueError if the file sets both a key and its alias, and the two values differ."""
+    """Raise ``ValueError`` if the file sets both a key and its alias, and the two values differ."""
     for alias, other in given[1:]:
         name, value = given[0]
         if other != value:
@@ -191,7 +191,11 @@ def _read_annotated(parts: Sequence[Any], value: Any, vet: Vet) -> Any:
 
 
 def _read_optional(parts: Sequence[Any], value: Any, vet: Vet) -> Any:
-    """Convert a value for a key of type ``X | None``. Unions with more members need a BeforeValidator."""
+    """Convert the value of a setting whose type is ``X | None``.
+
+    If the union has more than one type besides ``None``, the value is returned unchanged, so the setting needs a
+    ``BeforeValidator``.
+    """
     kinds = [part for part in parts if part is not NoneType]
     return value if value is None or len(kinds) > 1 else _read_as(kinds[0], value, vet)
 

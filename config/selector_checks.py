@@ -30,7 +30,7 @@ NO_SCOPE = ""
 
 
 def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds) -> Iterator[tuple[str, str]]:
-    """Yield (message, suggestion) for each error in ``select.kinds``."""
+    """Yield ``(message, suggestion)`` for each error in ``select.kinds``."""
     needs, selected = needs_of(monkey, section.on), section.select.kinds
     of_faults = {fault: kinds.options[fault].target_kinds for fault in needs.faults}
     possible = list(dict.fromkeys([kind for each in of_faults.values() for kind in each] or needs.kinds))
@@ -43,7 +43,7 @@ def _wrong_kinds(section: schema.MonkeyEntry, monkey: Monkey, kinds: FaultKinds)
 
 
 def check_selectors(loaded: LoadedConfig, entries: Mapping[str, ConfiguredMonkey], kinds: FaultKinds) -> None:
-    """Raise ConfigError if a monkey has a setting that cannot apply to the kind of object that it targets.
+    """Raise ``ConfigError`` if a monkey has a setting that does not apply to the kind of object it targets.
 
     For example, a monkey that targets nodes cannot select them by namespace.
     """

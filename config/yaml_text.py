@@ -37,7 +37,8 @@ class _Loader(yaml.SafeLoader):
         """Compose a node, rejecting tags, deep nesting and too many values.
 
         Raises:
-            YAMLError: the node has a tag, such as !shop, or the file exceeds ``DEEPEST`` or ``MOST_VALUES``.
+            YAMLError: the node has a tag, such as ``!shop``, or the file exceeds the maximum nesting depth
+                (``DEEPEST``) or number of keys and values (``MOST_VALUES``).
         """
         event = self.peek_event()  # type: ignore[no-untyped-call]
         if getattr(event, "tag", None):
@@ -89,7 +90,10 @@ _TYPOGRAPHIC_QUOTES = tuple("\u201c\u201d\u201e\xab\xbb\u2018\u2019\u201a")
 """The "smart quotes" that word processors and chat apps substitute for plain ones."""
 
 _INVISIBLE = re.compile(r"[\xa0\xad\u200b-\u200f\u2060\ufeff]")
-"""Invisible characters that get copied from web pages and chats. YAML treats them as ordinary letters."""
+"""Invisible characters that are common in text pasted from web pages and chat apps.
+
+YAML does not treat them as whitespace.
+"""
 
 _NO_TEXT = re.compile(r"[\0\ud800-\udfff]")
 """Characters that a YAML escape can produce, but that files, HTTP headers and databases reject."""
@@ -136,10 +140,12 @@ def parse(path: Path, text: str, how_to_write: str = HOW_TO_WRITE) -> tuple[Any,
 
 
 def read_keys(path: Path, how_to_write: str = HOW_TO_WRITE) -> tuple[dict[str, Any], Lines, str]:
-    """Read a YAML file that contains a mapping. Return (mapping, line number of each key, file text).
+    """Read a YAML file, and return its top-level mapping, the line number of each key, and the raw text.
+
+    ``how_to_write`` is a hint for error messages that explains how to create a valid file.
 
     Raises:
-        ConfigError: the file cannot be read, or holds no keys.
+        ConfigError: the file cannot be read or parsed, or does not contain a mapping.
     """
     text = read(path, how_to_write)
     values, lines = parse(path, text, how_to_write)
@@ -149,7 +155,7 @@ def read_keys(path: Path, how_to_write: str = HOW_TO_WRITE) -> tuple[dict[str, A
 
 
 def _unreadable(path: Path, text: str, error: yaml.YAMLError) -> ConfigError:
-    """Convert a YAML parser error to a ConfigError, with its line and the most likely fix."""
+    """Convert a YAML parser error to a ``ConfigError`` that gives the line number and the most likely fix."""
     if isinstance(error, ReaderError):
         line = text.count("\n", 0, error.position) + 1
         problem = f"invalid YAML: the file contains the control character {error.character:#x}"

@@ -27,8 +27,8 @@ def count_for(mode: Mode, *, grouped: bool = False) -> Count:
     """Return a function that computes how many targets to select, according to ``mode``. Percentages round down.
 
     Args:
-        mode: `fixed: N` targets, `fixed-percent: P` of them, `random-max-percent: P` (a random percentage from 0 to P)
-            or `all`.
+        mode: one of `fixed: N` (N targets), `fixed-percent: P` (P% of the targets), `random-max-percent: P` (a random
+            percentage from 0 to P) or `all`.
         grouped: whether `one-per-group` is also allowed.
 
     Raises:

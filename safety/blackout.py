@@ -30,9 +30,9 @@ UNREADABLE = Fix("other", "make sure that the calendar can be read; an unreadabl
 class BlackoutGuard(Value):
     """Deny faults during a blackout window that applies to the fleet or to an affected workload.
 
-    ``windows`` apply to the whole fleet, in the time zone ``zone``. The blackouts in ``calendars`` apply only where a
-    ``simian-army/calendar`` label names the calendar. That label can be on the target, on any other affected object, or
-    on their workloads or namespaces.
+    ``windows`` holds the fleet-wide blackout windows, and ``zone`` is their time zone. Each calendar in ``calendars``
+    applies only if a ``simian-army/calendar`` label refers to it. That label can be on the target, on any other
+    affected object, or on their workloads or namespaces.
     """
 
     name: ClassVar[str] = "blackout"

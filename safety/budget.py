@@ -43,7 +43,7 @@ class BudgetGuard(Value):
     ``LATE_START``).
 
     Args:
-        fleet: the limits on the faults of all monkeys together.
+        fleet: the fault limits for all monkeys combined.
         monkeys: the limits for individual monkeys, by name. A fault must be within both budgets.
         tests: the limit on concurrent resilience tests. These tests are excluded from all other limits.
         week: the working week, for cooldowns that are measured in working days.
@@ -61,7 +61,7 @@ class BudgetGuard(Value):
     tests: int = 5
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Deny if any limit has been reached, naming each one.
+        """Deny the fault if any budget limit has been reached, and list those limits in the denial.
 
         If a limit blocks every target, the denial is final, which means that no other target is tried.
         """
@@ -102,8 +102,8 @@ class BudgetGuard(Value):
 def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
     """Suggest waiting for an active fault to end, or raising the limits that have been reached.
 
-    ``full`` lists those limits. Any that come with their own suggested fix are skipped. If the rest include a limit on
-    a single workload (``per_group`` or ``max_percent``), suggest only waiting.
+    ``full`` lists those limits. A limit that already has a suggested fix is skipped. If any remaining limit is per
+    workload (``per_group`` or ``max_percent``), the only suggestion is to wait.
     """
     names = list(dict.fromkeys(count.name for count in full if count.fix is None))
     if names and not {"per_group", "max_percent"}.isdisjoint(names):
@@ -113,7 +113,7 @@ def _wait_for_room(full: Sequence[Count]) -> Iterator[Fix]:
 
 
 class Limits(Value):
-    """The limits of one budget. None means unlimited.
+    """The limits that a fault budget sets, where None means unlimited.
 
     Args:
         concurrent: faults active at the same time.

@@ -35,8 +35,8 @@ class RuleChecker(Value):
 class ConformityGuard(Value):
     """Deny faults on workloads that break a rule named in `safety.conformity`.
 
-    The fault is also denied if the workload, or other data that a rule needs, cannot be read. Kinds of workload that no
-    rule covers are not checked. ``checkers`` maps each platform's name to the object that checks its rules.
+    The fault is also denied if the workload, or other data that a rule needs, cannot be read. A workload is not checked
+    if no rule applies to its kind. ``checkers`` maps each platform's name to the object that checks its rules.
     """
 
     name: ClassVar[str] = "conformity"

@@ -29,7 +29,10 @@ class MinAgeGuard(Value):
     minimum: timedelta = ZERO
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Check the target's age. A creation time in the future, caused by clock skew, counts as just created."""
+        """Deny the fault if its target is younger than the minimum age.
+
+        If clock skew puts the creation time in the future, the target is treated as newly created.
+        """
         if self.minimum <= ZERO:
             return ANY_AGE
         created = scene.fault.target.created

@@ -129,7 +129,7 @@ class MyselfGuard(Value):
     def differs(self, target: Target, now: datetime) -> bool:
         """Return True if the target is part of Simian Army, and so must be checked individually.
 
-        Targets that are not part of Simian Army can share one verdict from this guard if they are in the same group.
+        For all other targets, this guard's verdict can be reused within a group.
         """
         del now
         try:
@@ -140,7 +140,7 @@ class MyselfGuard(Value):
     def _beside(self, scene: Scene) -> str:
         """Return a denial reason if the target is a task in the agent's own ECS service, or else an empty string.
 
-        The other tasks of that service are agents too, and may have to take over.
+        The other tasks in that service are also agents, and one of them may need to take over as leader.
         """
         target = scene.fault.target
         if target.kind == "task" and target.group and any(map(self._is_own_task, scene.peers)):

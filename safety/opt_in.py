@@ -121,7 +121,8 @@ def consent(use: str, fault: str, target: Target, also: tuple[ForeignLabel, ...]
 def find_opt_out(target: Target) -> Verdict | None:
     """Return a denial if the target, one of its owners or its namespace has opted out of faults, and None otherwise.
 
-    A misspelled opt-out label also counts. So do labels that cannot be read, because they might include an opt-out.
+    A misspelled opt-out label also counts as opting out. The target is also denied if the labels cannot be read,
+    because they might include an opt-out.
     """
     for level in (Level(target.kind, "", target.labels), *target.levels):
         if level.labels is None:

@@ -61,7 +61,7 @@ class ProbesGuard(Value):
         return Verdict(self.name, not problems, reason, final=final, fix=FIX if problems else None)
 
     def cannot_compare(self, scene: Scene) -> str:
-        """Return the reason, if any, why this fault's affected and control groups cannot be compared.
+        """Explain why the targets that this fault affects cannot be compared with a control group.
 
         Return an empty string if they can be compared, the fault is already active, or the monkey has no ``judge``
         section.
@@ -76,7 +76,11 @@ class ProbesGuard(Value):
         return list(zip(shared, self._run(shared, any_target), strict=True))
 
     def _run(self, probes: Sequence[ConfiguredProbe], target: Target, *, held: bool = False) -> list[ProbeResult]:
-        """Return each probe's result. The requests run concurrently, so this takes as long as the slowest one."""
+        """Run the probes concurrently, and return each one's result.
+
+        The call takes as long as the slowest request. If ``held`` is True (the fault is already active), a cached
+        result may be returned while it is refreshed in the background.
+        """
         prepared = [configured.probe.check_for(target) for configured in probes]
         requests = [item for item in prepared if isinstance(item, ProbeRequest)]
         answers = iter((self.prober.latest if held else self.prober.now)(requests))

@@ -76,7 +76,7 @@ class SparedMembers(Value):
         return cls(query, ordinal_zero, compile_query(query) if query.strip() else _matches_nothing)
 
     def why(self, target: Target, health: Health | None = None) -> str:
-        """Return why faults must not stop this target, or an empty string if they may.
+        """Return the reason this target is protected from being stopped, or an empty string if it is not.
 
         ``health`` is needed only to identify a StatefulSet's first pod, because ordinals do not always start at 0.
         """
@@ -135,12 +135,12 @@ class QuorumGuard(Value):
         keep: how many replicas (pods or instances) must stay ready.
         spare_lone: deny faults on the only replica in a group.
         whole: deny faults during a rollout, or while replicas are missing for a reason other than our faults.
-        spared: the replicas that are never stopped.
+        spared: the replicas that faults must never stop, such as a database's primary.
         stops_by: overrides ``stops`` for kinds whose effect depends on their parameters.
 
-    The new fault and the active ones together must also respect the group's own minimums (``Health.floors``), such as a
-    PodDisruptionBudget. A fault that stops replicas in several groups, such as a node drain, is checked against each
-    group.
+    The guard also enforces the group's own availability requirements (``Health.floors``), such as a
+    PodDisruptionBudget, counting both the new fault and any active faults. A fault that stops replicas in several
+    groups, such as a node drain, is checked against each group.
     """
 
     name: ClassVar[str] = "quorum"

@@ -15,7 +15,10 @@ from simian_army.core.text import join_first
 from simian_army.core.values import Value
 
 LISTED = 5
-"""The maximum number of failed runs listed in a denial message. It also limits the groups listed for each run."""
+"""The maximum number of failed runs that a denial message lists.
+
+The same limit applies to the groups listed for each run, not counting the target's own group.
+"""
 
 NOT_STOPPED = Verdict("recovery", allowed=True, reason="no failed run is waiting for analysis")
 

@@ -25,8 +25,8 @@ FIX = Fix("setting", "change the monkey's `segment` setting to include the targe
 class Segment(Value):
     """A subset of the targets. Exactly one of ``namespaces``, ``zones``, ``version`` and ``percent`` is set.
 
-    ``namespaces`` and ``zones`` are shell-style patterns, where a leading ``!`` excludes. ``version`` has the form
-    ``label=pattern``.
+    ``namespaces`` and ``zones`` are shell-style patterns. A pattern that starts with ``!`` excludes the names that it
+    matches. ``version`` has the form ``label=pattern``.
 
     ``percent`` selects a percentage of the groups, such as Deployments, and never splits a group. The choice is based
     on a hash of the fleet name, ``salt`` and the group name, so raising the percentage only adds groups. If a target

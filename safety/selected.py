@@ -1,4 +1,4 @@
-"""The ``select`` guard: filters a monkey's targets by the criteria that the platform's API cannot evaluate."""
+"""The ``select`` guard: applies the target selection criteria that the platform's API cannot filter on."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ``skew`` guard: no faults while the local clock disagrees with the platform's."""
+"""The ``skew`` guard: denies faults while the local clock is out of sync with the platform's clock."""
 
 from __future__ import annotations
 

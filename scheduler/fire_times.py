@@ -23,7 +23,7 @@ MAX_DAYS_WITHOUT_FIRE = 2930  # 29 February may be eight years away
 
 
 class Schedule(Protocol):
-    """A monkey's schedule, which computes its fire times (scheduled runs) one local day at a time."""
+    """A monkey's schedule, which computes when the monkey runs on a given day in the local time zone."""
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         """Yield the times on ``day`` at which the monkey runs, in UTC, sorted and without duplicates."""

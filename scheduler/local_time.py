@@ -19,7 +19,8 @@ def midnight(day: date, zone: ZoneInfo) -> datetime:
 def to_utc(day: date, clock: time, zone: ZoneInfo) -> datetime:
     """Convert a local time to UTC.
 
-    If a clock change repeats the time, the first occurrence is used. A time that a clock change skips is moved forward.
+    If the local time occurs twice because of a daylight saving change, use the first occurrence. If the time falls in a
+    daylight saving gap, shift it forward by the length of the gap.
     """
     return datetime.combine(day, clock, zone).astimezone(UTC)
 

@@ -2,8 +2,9 @@
 
 A *fire* is a scheduled run of a monkey. A *pace* is an average rate, such as one fault every 5 working days.
 
-Whether a group of targets (such as a workload) is due for a fault is decided pseudorandomly, from the seed, the monkey,
-the day and the group. Every process therefore reaches the same decision without storing any state.
+A pseudorandom draw determines whether a group of targets (such as a workload) is due for a fault. The draw is derived
+from the seed, the monkey, the day and the group. Every process therefore reaches the same decision without storing any
+state.
 """
 
 from __future__ import annotations

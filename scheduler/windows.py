@@ -85,7 +85,7 @@ class DailyWindow(Value):
         """Parse a window such as ``17:00-09:00`` or ``22:00-24:00``.
 
         Raises:
-            ValueError: the text is not a window, or the window is empty.
+            ValueError: the text is not a valid ``HH:MM-HH:MM`` range, or its start and end times are equal.
         """
         try:
             start, end = ends_of(text, "-")
@@ -128,7 +128,7 @@ class DateRange(Value):
         """Parse ``2026-12-24``, ``2026-12-20..2027-01-06`` or an ISO week such as ``2026-W52``.
 
         Raises:
-            ValueError: the text is none of these, or the range ends before it begins.
+            ValueError: the text is not in one of these formats, or the range ends before it begins.
         """
         ends = ends_of(text)
         try:

@@ -23,7 +23,7 @@ MAX_DAYS_OFF = 400  # stop searching for a working day after this many consecuti
 
 
 class Rate(Value):
-    """At most ``limit`` faults in any sliding window of length ``period``.
+    """A rate limit that allows at most ``limit`` faults in any sliding window of length ``period``.
 
     The window includes its start but not its end.
     """
@@ -111,7 +111,7 @@ class WholeDays(Value):
         """Parse ``5 working days``, ``5 days`` or ``5d``.
 
         Raises:
-            ValueError: the value has a different form, or the number is not between 1 and 366.
+            ValueError: the value is not in one of these formats, or the number is not between 1 and 366.
         """
         match = re.fullmatch(r"(\d{1,4}) ?(?:(work(?:ing )?days?)|d(?:ays?)?)", str(value).strip())
         if match is None or not 1 <= int(match[1]) <= MAX_DAYS:
@@ -138,7 +138,8 @@ class WorkingWeek(Value):
 
     A day is a working day if it is listed in ``weekdays`` (0 is Monday) and is not a holiday.
 
-    Every method except ``may_be_working_day`` and ``look_back`` raises CalendarError if the holidays are unknown.
+    Every method except ``may_be_working_day`` and ``look_back`` raises ``CalendarError`` if the holiday dates are
+    unavailable.
     """
 
     zone: ZoneInfo

@@ -1,7 +1,7 @@
 """The public API for plug-in authors: data types, protocols, errors and helpers.
 
 If your fault annotates a Deployment, Kubernetes copies the annotations to its ReplicaSets. Use the ``copies`` helper to
-remove them from there.
+remove the copied annotations.
 """
 
 from typing import TYPE_CHECKING, Any

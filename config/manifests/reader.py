@@ -36,7 +36,7 @@ A file that lacks one may be a kustomize patch, so the error message points out 
 """
 
 MOST_VALUES = 1_000_000
-"""The maximum number of values in a document, with aliases expanded."""
+"""The maximum number of values in a manifest document after YAML aliases are expanded."""
 
 
 class Manifest(Value):
@@ -47,9 +47,9 @@ class Manifest(Value):
     content: dict[str, Any]
 
     def line_of(self, path: str) -> int:
-        """Return the line of a field, such as ``spec.template.spec.containers[0].readinessProbe``.
+        """Return the line number of a field, such as ``spec.template.spec.containers[0].readinessProbe``.
 
-        If the field is missing, return the line of its closest parent.
+        If the field is missing, return the line number of its nearest existing parent.
         """
         return line_of(self.content, path, self.line)
 

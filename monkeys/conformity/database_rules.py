@@ -1,4 +1,4 @@
-"""Rules for AWS databases and caches: settings that make a failover disruptive or impossible."""
+"""Conformity rules that flag AWS database and cache settings that make a failover disruptive or impossible."""
 
 from __future__ import annotations
 

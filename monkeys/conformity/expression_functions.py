@@ -20,7 +20,7 @@ LARGEST = 2**63 - 1
 class Function(NamedTuple):
     """One overload of a CEL function: its name, argument types, result type and implementation.
 
-    A ``method`` is called on its first argument, as in ``[1, 2].sum()``.
+    If ``method`` is True, the function is called as a method on its first argument, as in ``[1, 2].sum()``.
     """
 
     name: str

@@ -110,7 +110,10 @@ def _evaluate(program: Any, manifest: Json) -> str | None:
 
 
 def _explain(key: str, expression: str, mistakes: Sequence[tuple[int, int, str]]) -> ParameterError:
-    """Convert the CEL compiler's first error to a ParameterError. If an unsupported macro caused it, name the macro."""
+    """Convert the CEL compiler's first error to a ``ParameterError``.
+
+    If an unsupported macro caused the error, the message names that macro.
+    """
     line, column, message = mistakes[0]
     unknown = [(line, column, found[1]) for line, column, text in mistakes if (found := _UNDECLARED.search(text))]
     if not unknown or unknown[0][:2] != (line, column):

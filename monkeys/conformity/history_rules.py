@@ -1,4 +1,4 @@
-"""Rules about a workload's fault history: no recent test, an unresolved failure, or slower recovery."""
+"""Rules that flag a workload if it has no recent test, has an unresolved failure, or recovers more slowly."""
 
 from __future__ import annotations
 

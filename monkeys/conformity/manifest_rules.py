@@ -71,8 +71,8 @@ def check_readiness(target: Target) -> Problem | None:
 def check_liveness(target: Target) -> Problem | None:
     """Report a liveness probe that runs the same check as the readiness probe and fails at least as quickly.
 
-    Kubernetes recommends using the same endpoint with a higher failureThreshold, so that a pod is taken out of service
-    before it is restarted.
+    Kubernetes recommends using the same endpoint with a higher ``failureThreshold``, so that a pod is taken out of
+    service before it is restarted.
     """
     same = [container for container in _containers(target.facts) if _restarts_too_soon(container)]
     if not same:
@@ -92,7 +92,7 @@ def check_liveness(target: Target) -> Problem | None:
 
 
 def check_requests(target: Target) -> Problem | None:
-    """Report containers that request no CPU or no memory.
+    """Report containers that lack a CPU or memory request.
 
     A limit counts as a request, because the API server uses the limit if the request is missing. Pod-level resources
     count too.
@@ -223,7 +223,10 @@ def _seconds(probe: Mapping[str, Any]) -> int:
 
 
 def _patient_threshold(container: Mapping[str, Any]) -> int:
-    """Return the failureThreshold that makes the liveness probe wait three times as long as the readiness probe."""
+    """Return a ``failureThreshold`` for the container's liveness probe.
+
+    With this value, the liveness probe takes three times as long to fail as the readiness probe.
+    """
     period = _number(container["livenessProbe"], "periodSeconds", 10)
     return -(-3 * _seconds(container["readinessProbe"]) // period)
 

@@ -54,7 +54,7 @@ class ConformityMonkey:
     Args:
         rules: the built-in and plug-in rules to check; all by default. `validations` are always checked.
         validations: custom rules: `name`, `expression` (CEL over `object`), `message`, `severity`, `kinds`.
-        exemptions: exemptions from rules for some targets: `rule`, `targets`, `reason`, `until`.
+        exemptions: entries that exempt specific targets from a rule: `rule`, `targets`, `reason`, `until`.
         max_age: days after which an AWS instance is reported as old; 0 disables the check.
         tags: tags that every AWS instance must have.
         security_groups: security groups, by id or name, that every AWS instance must be in.
@@ -144,8 +144,8 @@ class ConformityMonkey:
 
         This also makes the rules fail closed: if the data for a rule cannot be read, that counts as a violation.
 
-        ``selecting(target)`` must return the configured monkeys that select the target. Their exemptions are applied to
-        the findings too.
+        ``selecting(target)`` must return the configured monkeys that select the target. Any exemptions configured on
+        those monkeys also apply.
         """
         self.rules = tuple(map(strict, self.rules))
         required = {rule.name for rule in self.rules}

@@ -74,7 +74,10 @@ def describe_fault(fault: PastFault) -> str:
 
 
 def _is_spread(rule: Rule, target: Target) -> bool:
-    """Return True if the workload would still have pods after losing one pod, node or zone (``rule.survives``)."""
+    """Return True if the workload would still have pods after losing one pod, node or zone.
+
+    ``rule.survives`` specifies which of the three to check.
+    """
     if rule.survives == POD:
         return (replicas_of(target) or 0) > 1
     placement = placement_of(target.facts)

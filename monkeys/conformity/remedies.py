@@ -1,4 +1,4 @@
-"""Build the commands that fix the problems reported by rules."""
+"""Build the commands that fix conformity rule violations."""
 
 from __future__ import annotations
 

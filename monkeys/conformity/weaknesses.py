@@ -1,4 +1,4 @@
-"""Exemptions let users accept a weakness that a resilience test found in a workload.
+"""Apply exemptions, which let users accept a weakness that a resilience test found in a workload.
 
 These exemptions work like those for conformity rules, because each weakness is treated as a conformity finding.
 """

@@ -128,9 +128,9 @@ class HaltReader(Struct):
             self.clock.wait(self._idle, CLOSING)
 
     def _begin(self, state: SourceState, scopes: frozenset[str] | None, *, watched: bool = False) -> SourceReading:
-        """Start a read in a new thread.
+        """Start reading a halt source in a new thread.
 
-        ``watched`` marks a periodic read. Each source has at most one periodic read in progress.
+        Set ``watched`` if this is one of the periodic reads. Each source has at most one periodic read in progress.
         """
         reading = SourceReading(state.source, scopes, self.clock.monotonic())
         with self._lock:

@@ -77,12 +77,14 @@ def _list(alarms: Sequence[Alarm]) -> str:
 
 
 class CloudWatchMetricProbe(Value):
-    """A probe that checks that a CloudWatch metric is between ``least`` and ``most``. None means no bound.
+    """A probe that checks whether a CloudWatch metric is between ``least`` and ``most``.
+
+    A bound that is None is not checked.
 
     ``scopes`` holds the ``ACCOUNT/REGION`` patterns that determine where the metric is read.
 
-    ``missing`` is the value to assume if there is no data point, since CloudWatch omits counts of zero. If it is None,
-    missing data makes the result inconclusive.
+    ``missing`` is the value to assume if there is no data point, since CloudWatch omits counts of zero. If there is no
+    data point and ``missing`` is None, the result is inconclusive.
     """
 
     port: MetricReader
@@ -101,7 +103,7 @@ class CloudWatchMetricProbe(Value):
 
     @property
     def where(self) -> str:
-        """The probe's name in messages."""
+        """The name that identifies this probe in messages."""
         dimensions = ", ".join(f"{name}={value}" for name, value in self.metric.dimensions.items())
         name = f"cloudwatch {self.metric.statistic} of {self.metric.namespace}/{self.metric.name}"
         return f"{name} ({dimensions})" if dimensions else name

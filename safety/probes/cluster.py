@@ -33,8 +33,8 @@ class NodeProbe(Value):
     def check_for(self, target: Target) -> ProbeRequest | ProbeResult:
         """Return a request to check the conditions of the target's node.
 
-        If there is no node to check, return a result directly. It passes for a target that is neither a pod nor a node,
-        and is inconclusive for a pod whose node is unknown.
+        If there is no node to check, return a result directly. That result is a pass if the target is neither a pod nor
+        a node, and inconclusive if the target is a pod whose node is unknown.
         """
         if target.platform != KUBERNETES or target.kind not in ("node", "pod"):
             return ProbeResult(fine=True, words=f"node pressure: not applicable to {plural(target.kind)}")

@@ -16,7 +16,10 @@ from simian_army.core.values import Value
 from simian_army.safety.probes.probe import ProbeRequest, ProbeResult
 
 FRESH = 3.0
-"""Before a fault is injected, a probe is run again if its cached result is more than this many seconds old."""
+"""The maximum age, in seconds, of a cached probe result that is used before a fault is injected.
+
+If the result is older, the probe runs again.
+"""
 RENEW = 1.0
 """The interval, in seconds, at which a check is repeated while a fault is active."""
 KEPT = 10.0
@@ -36,7 +39,10 @@ class CachedResult(Value):
 
 
 class PendingProbe(Struct):
-    """A check that has been queued or running since ``begun`` (monotonic seconds)."""
+    """A probe check that is queued or running.
+
+    ``begun`` is when the check was submitted, in seconds on the monotonic clock.
+    """
 
     request: ProbeRequest
     begun: float

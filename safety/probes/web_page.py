@@ -52,7 +52,8 @@ class WebPageProbe(Value):
         """Request the page once.
 
         Raises:
-            PlatformError: there is no response, and ``silence_is_bad`` is not set.
+            PlatformError: the server did not respond. If ``silence_is_bad`` is true, a failed ``Response`` is returned
+                instead.
         """
         import_module("simian_army.core.http_client")  # loading it must not count as the page's response time
         started = self.server.clock.monotonic()

@@ -180,7 +180,7 @@ def any_covers(windows: Sequence[BlackoutTimes], moment: datetime, zone: ZoneInf
     """Return whether any of the windows covers ``moment``.
 
     Raises:
-        CalendarError: no window is known to cover it, and at least one could not be evaluated.
+        CalendarError: a window could not be evaluated, and none of the others covers ``moment``.
     """
     return _any_true([partial(window.covers, moment, zone) for window in windows])
 
@@ -216,7 +216,7 @@ def free_from_all(windows: Sequence[BlackoutTimes], moment: datetime, zone: Zone
 def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
     """Return whether all conditions are true.
 
-    If a condition raises CalendarError, the error propagates unless another condition is false.
+    If a condition raises ``CalendarError``, the error propagates unless another condition is false.
     """
     return not _any_is(conditions, value=False)
 
@@ -224,7 +224,7 @@ def _all_true(conditions: Iterable[Callable[[], bool]]) -> bool:
 def _any_true(conditions: Iterable[Callable[[], bool]]) -> bool:
     """Return whether any condition is true.
 
-    If a condition raises CalendarError, the error is re-raised only if no other condition is true.
+    A ``CalendarError`` from one condition is re-raised only if no other condition is true.
     """
     return _any_is(conditions, value=True)
 

@@ -146,7 +146,7 @@ class CalendarEvents(Value):
         """Return the occurrences between ``start`` and ``end``, like ``query.between`` but with a size limit.
 
         Raises:
-            ValueError: there are more than ``MAX_OCCURRENCES``.
+            ValueError: the number of occurrences exceeds ``MAX_OCCURRENCES``.
         """
         repetitions = chain.from_iterable(series.between(start, end) for series in self.query.series)
         found = list(islice(repetitions, MAX_OCCURRENCES + 1))

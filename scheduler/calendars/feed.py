@@ -35,12 +35,12 @@ class CalendarFeed(Struct, eq=False):
     """The events from one iCalendar file or URL.
 
     Every event that is not cancelled counts as a blackout, including tentative events and those marked as free. Any
-    method may raise CalendarError if no fetch has succeeded within ``max_age``.
+    method may raise ``CalendarError`` if no fetch has succeeded within ``max_age``.
 
     Args:
         name: the calendar's name in messages, with any secrets removed from its URL.
-        fetch: returns the file's contents; raises OSError or ValueError.
-        refresh: the age at which the calendar is fetched again.
+        fetch: a function that returns the calendar's contents, or raises ``OSError`` or ``ValueError``.
+        refresh: how long to cache the calendar before fetching it again.
         max_age: how long the cached calendar remains usable while fetches fail.
         copy: the on-disk cache that preserves the last valid version across restarts.
     """
@@ -194,9 +194,9 @@ class FetchedCalendar(Value):
 
 
 class Fetch(Struct):
-    """One attempt to fetch the calendar, which runs until ``done`` is set.
+    """One attempt to fetch the calendar. The ``done`` event is set when the attempt finishes.
 
-    ``started`` is in monotonic seconds, and ``error`` is empty on success.
+    ``started`` is the start time in seconds on the monotonic clock, and ``error`` is empty on success.
     """
 
     started: float
@@ -234,7 +234,7 @@ class CalendarCopy(Value):
         return text, at if at.tzinfo else None
 
     def write(self, text: bytes, at: datetime) -> None:
-        """Replace the cached calendar atomically. A failure is only logged."""
+        """Replace the cached calendar atomically. Write errors are logged instead of raised."""
         try:
             self.file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             replace_file(self.file, at.isoformat().encode() + b"\n" + text, durable=False)
@@ -259,8 +259,8 @@ _TOO_LARGE = f"the calendar is larger than {LIMIT // 1024} KiB: use one that con
 def fetcher(ical: str, folder: Path, timeout: float) -> Callable[[], bytes]:
     """Return a function that reads the calendar ``ical`` each time it is called.
 
-    The function raises OSError if the calendar cannot be read, and ValueError if it is too large or the server
-    redirects to an unsafe URL.
+    The returned function raises ``OSError`` if the calendar cannot be read, and ``ValueError`` if the calendar is too
+    large or the server redirects to an unsafe URL.
 
     Args:
         ical: an HTTP URL, a ``file:`` URL or a path.

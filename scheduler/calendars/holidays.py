@@ -27,7 +27,7 @@ class DaySet(Protocol):
         """Return whether ``day`` is in the set.
 
         Raises:
-            CalendarError: membership cannot be determined.
+            CalendarError: there is no data for ``day``, for example because that year's holidays are unknown.
         """
         ...
 
@@ -143,7 +143,7 @@ def _holidays_by_date(public_holidays: PublicHolidays, year: int) -> Mapping[dat
     """Return the holidays in the given year.
 
     Raises:
-        CalendarError: the library has no data for that year.
+        CalendarError: the ``holidays`` library has no data for that year.
     """
     names = _load_holidays(public_holidays, year)
     if names:

@@ -18,7 +18,7 @@ def record_analysis(context: Context, run: Run, causes: Sequence[CauseRow], note
     ``note`` is called with a warning if a notification cannot be sent.
 
     Raises:
-        LedgerError: nothing was recorded.
+        LedgerError: the ledger could not be read or written, so the analysis was not recorded.
     """
     blocked = [attempt for attempt in blocking_faults(context) if attempt.run == run.id]
     outcomes = context.ledger.query(run=run.id, phase=Phase.JUDGED)

@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 
 class EarlierLedger(Value):
-    """The ledger being copied. To find its auxiliary files, append ``.head``, ``.lock`` or ``.spool`` to ``file``."""
+    """The ledger being copied.
+
+    ``file`` is the base path for its auxiliary files, which end in ``.head``, ``.lock`` and ``.spool``.
+    """
 
     ledger: SqlLedger
     url: str

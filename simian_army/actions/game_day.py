@@ -34,8 +34,8 @@ from simian_army.scheduler.monkeys import Monkeys
 def lead_day(context: Context, plan: GameDayPlan, options: DayOptions, stop: threading.Event) -> Result:
     """Run a game day and its steady-state probes. See ``DayLeader.lead`` for details and errors.
 
-    The running agent carries out the steps. If there is none, this process acts as the fleet's leader until the game
-    day ends.
+    The running agent carries out the steps. If no agent is running, this process acts as the fleet's leader until the
+    game day ends.
     """
     log = GameDayLog(context.ledger, context.event_factory, options.dry_run or context.loaded.settings.dry_run)
     return DayLeader(log, context.day_locks).lead(

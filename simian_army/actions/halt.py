@@ -40,8 +40,8 @@ class Halted(Value):
 def halt_fleet(loaded: LoadedConfig, reason: str, acting: str = "", *, look_for_agent: bool = True) -> Halted:
     """Halt the fleet by writing to the ledger or, if that fails, to the halt file.
 
-    ``acting`` is recorded as the halt's author, and defaults to the current user. With ``look_for_agent``, the result
-    includes a warning if an agent may not see the halt.
+    ``acting`` is recorded as the halt's author, and defaults to the current user. If ``look_for_agent`` is True, the
+    result includes a warning when the halt might not reach an agent.
 
     Raises:
         LedgerError: neither the ledger nor the halt file can be written.
@@ -83,7 +83,7 @@ class Resumed(Value):
     """The result of resuming a halted fleet.
 
     ``lifted`` names the places from which a halt was removed, such as the ledger or the halt file. ``failed`` holds the
-    error messages, and ``left`` shows which halts remain.
+    error messages for halts that could not be removed, and ``left`` shows which halts remain.
     """
 
     was_halted: bool

@@ -31,7 +31,8 @@ def statements_by_identity(settings: Settings, faults: Sequence[str] = ()) -> Ma
     ``faults`` names extra faults to grant permissions for, such as those that only game days use.
 
     Raises:
-        UsageError: nothing needs AWS, or a fault is for another platform.
+        UsageError: one of ``faults`` is not an AWS fault, or AWS is not configured. Permissions for SigV4-signed probes
+            alone need no AWS configuration.
         PluginError: a fault is not installed.
     """
     probes = [*settings.probes().values(), *settings.comparisons.values()]

@@ -39,7 +39,7 @@ def leading(app: App, why_reverted: str, *, scan_marks: bool = True) -> Iterator
 
     Raises:
         LeaseTaken: an agent has just taken the lease.
-        ConfigError: `ledger` points to a new ledger, and the previous one has halts or active faults.
+        ConfigError: `ledger` points to a new, empty ledger, but the previous one still has halts or active faults.
     """
     context, leadership = app.context, Leadership()
     if app.engine.context.dry_run:

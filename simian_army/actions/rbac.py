@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class RbacRequest(Value):
-    """The command-line options of `simian rbac`.
+    """The command-line options for `simian rbac`.
 
     - ``home``: the namespace that Simian Army's own pods will run in.
     - ``deployments``: the names of Simian Army's own Deployments.
@@ -42,7 +42,7 @@ class RbacRequest(Value):
 
 
 def manifests(loaded: LoadedConfig, request: RbacRequest, accounts: Sequence[Account]) -> list[dict[str, Any]]:
-    """Return the manifests of the service accounts, and of the minimal roles and bindings that they need.
+    """Return manifests for the service accounts and the minimal roles and bindings that they need.
 
     If the fleet uses GameDay resources, the result also includes the CustomResourceDefinition, and ClusterRoles that an
     administrator can bind to teams.

@@ -1,4 +1,4 @@
-"""Run the resilience tests of one workload, through the agent if one is running and otherwise in this process."""
+"""Run a workload's resilience tests through the agent, or in this process if no agent is running."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ POLL_INTERVAL = 0.5  # seconds
 
 
 class WorkloadTest(Struct):
-    """Runs the resilience tests of ``workload``. ``params`` are the parameters of the ``test-pod`` fault.
+    """Runs the resilience tests for ``workload``, passing ``params`` to the ``test-pod`` fault.
 
     ``on_progress`` receives the run's state after each change. Setting ``stop`` ends the tests and deletes the test
     pod.

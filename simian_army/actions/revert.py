@@ -1,7 +1,8 @@
 """Revert active faults early, for `simian revert` and the console.
 
 An active fault is recorded in three places: the ledger, a signed mark (annotation or tag) on its target, and a watchdog
-record in a folder or a Secret. If the ledger is unavailable, faults are found through the other two.
+record in a folder or a Secret. If the ledger is unavailable, the marks and watchdog records are used to find the
+faults.
 
 The functions here take a run ID, ``run``. Pass an empty string to revert the faults of all runs.
 """

@@ -102,7 +102,7 @@ def open_sandbox() -> Iterator[Sandbox]:
     """Run the demo cluster and proxies on free ports, and point KUBECONFIG at the sandbox while they run.
 
     Raises:
-        UsageError: the files cannot be written.
+        UsageError: the sandbox's temporary files, such as its kubeconfig, cannot be written.
     """
     with demo_cluster() as cluster, demo_proxies() as proxies:
         uid = uid_of(cluster.cluster.get(NAMESPACE, "", "kube-system"))

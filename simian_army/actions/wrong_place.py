@@ -38,7 +38,7 @@ def still_open(fault: Fault, run: str, reason: str) -> str:
 def stuck_elsewhere(ledger: Ledger, run: str = "") -> list[str]:
     """Describe each fault that the agent could not revert because it is in another cluster, account or server.
 
-    An empty ``run`` means all runs.
+    If ``run`` is empty, faults from all runs are included.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -80,7 +80,7 @@ class GameDayWork(PeriodicWork, Protocol):
 
 
 class Agent(Struct):
-    """One agent process of a fleet. Only the agent that holds the leader lease injects faults.
+    """One agent process in a fleet. Only the agent that holds the leader lease injects faults.
 
     - ``entries``: the configured monkeys by name.
     - ``make_trigger``: creates the scheduler, which calls ``fire``, ``skip`` and ``failed``.

@@ -48,15 +48,18 @@ AHEAD = timedelta(seconds=10)
 """Announcements are sent this much earlier than required, to allow time for delivery."""
 
 MAX_DELAY = timedelta(minutes=1)
-"""How late an announcement may be, for example after a change of leader. If it is any later, the run is skipped.
+"""The maximum delay in announcing a run, for example after a leader change.
+
+If the announcement is delayed any longer, the run is skipped.
 
 The allowed delay is also capped at half of the monkey's notice period (``announce``).
 """
 
 COUNTED = timedelta(hours=1)
-"""To predict a run's targets, we simulate the schedule, starting at most this long before the run.
+"""The maximum time before a run at which to start simulating the schedule, when predicting the run's targets.
 
-A run's targets depend on the runs before it, but simulating all of those would be slow for monkeys that run frequently.
+A run's targets depend on the runs before it, but simulating every earlier run would be slow for monkeys that run
+frequently.
 """
 
 BEGUN = frozenset({Phase.SKIPPED, Phase.FIRED})

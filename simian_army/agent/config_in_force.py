@@ -1,4 +1,7 @@
-"""Publish and look up the configuration that the leader is using. It may differ from a CLI command's local file."""
+"""Publish and look up the configuration that the leader is using.
+
+The leader's configuration may differ from the local file that a CLI command reads.
+"""
 
 from __future__ import annotations
 
@@ -224,7 +227,10 @@ def agent_for_run(fleet: FleetAccess) -> AgentClient | None:
 
 
 def _after_takeover(fleet: FleetAccess, holder: Mapping[str, Any]) -> ConfigInForce | None:
-    """Return the agent's configuration. If the file has just changed, first wait for the agent to load or reject it."""
+    """Return the configuration that the agent is using.
+
+    If the configuration file has just changed, first wait for the agent to load or reject it.
+    """
     changed = datetime.fromtimestamp(Path(fleet.settings.file).stat().st_mtime, UTC)
 
     def is_settled() -> bool:

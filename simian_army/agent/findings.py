@@ -33,7 +33,10 @@ The short period is tried first. The long one is a fallback for monkeys that rar
 """
 
 RANKS = {"error": 2, "warning": 1}
-"""The order of severities. Any other severity, including a plug-in's own, ranks as 0."""
+"""The rank of each severity, used to sort the most severe findings first.
+
+Any other severity, including one defined by a plug-in, has rank 0.
+"""
 
 
 class FindingsPublisher(Value):

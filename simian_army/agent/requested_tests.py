@@ -12,7 +12,10 @@ from simian_army.core.resilience import RESILIENCE, TEST_POD
 from simian_army.monkeys.resilience import ResilienceMonkey
 
 BY_COMMAND = "simian test"
-"""The monkey name recorded for `simian test` runs. It contains a space, so no configured monkey can have it."""
+"""The monkey name recorded for `simian test` runs.
+
+The name contains a space, so it cannot clash with the name of a configured monkey.
+"""
 
 # The last two are searched only so that the refusal can explain why they are not tested.
 _KINDS = ("deployment", "rollout", "statefulset", "daemonset")

@@ -1,4 +1,4 @@
-"""Translate the configuration into the settings of the Kubernetes platform."""
+"""Build the Kubernetes platform's settings from the configuration."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def kubernetes_of(platforms: Mapping[str, Platform]) -> Kubernetes | None:
 
 
 def cluster_settings(loaded: LoadedConfig, url: str = "", home: str | None = None) -> ClusterSettings:
-    """Return the settings of the configured cluster.
+    """Return the settings for the configured cluster.
 
     ``url`` is the address of the embedded (simulated) cluster, if one is used. ``home`` is the namespace in which
     Simian Army itself runs, and defaults to this pod's namespace.

@@ -74,7 +74,7 @@ class Context(Value):
 
     @property
     def zone(self) -> ZoneInfo:
-        """The time zone of the fleet."""
+        """The fleet's time zone."""
         return ZoneInfo(self.loaded.settings.timezone)
 
 

@@ -68,7 +68,7 @@ class Fleet(Value):
 
     @property
     def kinds(self) -> FaultKinds:
-        """The loaded faults by name."""
+        """The loaded fault kinds, keyed by name."""
         return self.engine_context.kinds
 
     @property

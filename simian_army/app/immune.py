@@ -46,7 +46,7 @@ def immune_system(app: App, workloads: RevisionReader | None) -> Callable[[], Im
 
 
 def rollout_settings(app: App, workloads: RevisionReader | None) -> RolloutSettings | None:
-    """Return the settings for watching rollouts, or None if they are not watched."""
+    """Return the settings for rollout monitoring, or None if rollout monitoring is disabled."""
     settings, context = app.context.loaded.settings, app.engine.context
     section, kubernetes = settings.immune, settings.platforms.kubernetes
     if not (section.after_rollout and workloads and kubernetes):

@@ -30,7 +30,10 @@ ReadRun: TypeAlias = Callable[[str], Iterable[AuditEvent]]
 """A function that returns a run's ledger events so far."""
 
 TellRevert: TypeAlias = Callable[[Run, Fault, datetime, Reason | RevertFailure], None]
-"""A callback that reports a revert. It receives the run, the fault, its deadline, and the revert's reason or error."""
+"""A callback that reports an attempt to revert a fault.
+
+It receives the run, the fault, the fault's deadline, and either why the fault was reverted or why the revert failed.
+"""
 
 
 @contextmanager

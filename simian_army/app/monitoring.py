@@ -128,7 +128,7 @@ class Monitoring:
         """Serve this agent's metrics and health endpoints. Enter this context before running the agent.
 
         Raises:
-            ConfigError: the configured address cannot be used.
+            ConfigError: the server cannot listen on the configured address.
         """
         lease, halts, ledger = agent.context.lease, agent.context.halts, agent.context.ledger
         self.metrics.begin(

@@ -75,7 +75,7 @@ def open_web_server(
     """Serve the HTTP API at the configured address, and yield its URL. If the API is disabled, yield "".
 
     Raises:
-        ConfigError: the address cannot be used.
+        ConfigError: the server cannot listen on the ``serve.listen`` address.
     """
     settings, section = loaded.settings, loaded.settings.serve
     if section.at is None:

@@ -303,7 +303,7 @@ def _tests_text(event: AuditEvent) -> str:
 
 
 def _request_text(event: AuditEvent) -> str:
-    """Describe a request to the agent, with its author and reason."""
+    """Describe a request that was sent to the agent, including who sent it and why."""
     data = RequestData.of(event)
     verb, only, which = data.verb, data.only, data.run or "everything"
     what = {

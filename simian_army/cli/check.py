@@ -42,8 +42,8 @@ def check(
 ) -> int:
     """Check the configuration, ledger, connections, permissions and notifications. Nothing is changed.
 
-    Each line reports a passed check or suggests a fix. A line marked ? flags a valid setting that may not do what you
-    intend. Exit code 1 means that problems were found.
+    Each line reports a passed check or suggests a fix. A question mark (?) flags a valid setting that may not do what
+    you intend. Exit code 1 means that problems were found.
     """
     problems = granted = asked = 0
     with output.working("checking ..."):

@@ -43,7 +43,10 @@ from simian_army.results.denials import STATES, unchanged_texts
 SEVERITIES = ("error", "warning", "info")
 COLORS = {"error": "red", "warning": "yellow", "info": "cyan"}
 FEW = 2
-"""With up to this many targets, findings are listed per target. With more, they are grouped by rule."""
+"""The maximum number of targets for which findings are grouped by target.
+
+If there are more targets, the findings are grouped by rule.
+"""
 NAMED = 8
 """The maximum number of targets to list under each rule. Any others are summarised as a count."""
 
@@ -65,7 +68,7 @@ class Form(StrEnum):
 
 
 class Severity(StrEnum):
-    """The lowest severity that fails the command."""
+    """The minimum severity at which a finding causes the command to fail."""
 
     WARNING = "warning"
     ERROR = "error"

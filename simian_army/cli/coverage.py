@@ -137,7 +137,10 @@ def _expect_agents_ledger(context: Context) -> None:
 
 
 def check_filters(fleets: Sequence[Coverage], owner: str | None, namespace: str | None) -> None:
-    """Raise UsageError if no workload has this owner or namespace, since a typo would otherwise hide every row."""
+    """Raise ``UsageError`` if the ``owner`` or ``namespace`` filter matches no workload.
+
+    Without this check, a typo would silently produce an empty table.
+    """
     workloads = [workload for fleet in fleets for workload in fleet.workloads]
     owners = {name for workload in workloads for name in workload.owners}
     namespaces = {workload.namespace for workload in workloads}

@@ -1,6 +1,6 @@
 """``simian demo``: find a weakness and inject a few faults in a simulated cluster, and print what happens.
 
-Each step is a function. Its docstring is printed as the heading of the step.
+Each demo step is a function whose docstring is printed as the step's heading.
 """
 
 from __future__ import annotations

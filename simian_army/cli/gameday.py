@@ -70,8 +70,9 @@ def gameday(
     """Run the steps of a game day in order, until one has an unexpected result. All guards apply to each step.
 
     Ctrl-C reverts all faults. If the game day is already running, this command only watches it, and Ctrl-C does not
-    stop it. If it crashed, this command resumes it. Use `simian day` to control the game day from another terminal.
-    If you redirect stdout without --json, a Markdown report is written there at the end, and progress goes to stderr.
+    stop it. If an earlier run of the game day crashed, this command resumes that run. Use `simian day` to control the
+    game day from another terminal. If you redirect stdout without --json, a Markdown report is written to stdout at the
+    end, and progress goes to stderr.
     """
     options = DayOptions(from_step, restart, dry_run, _patience(patience))
     loaded = read_config(config)

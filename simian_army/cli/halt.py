@@ -28,10 +28,10 @@ HALTED = "halted: no new faults will start, and active faults are being reverted
 def halt(*, config: ConfigFiles = DEFAULT_CONFIGS, reason: Reason = "", as_json: AsJson = False) -> int:
     """Block new faults and revert the active ones. `simian resume` lifts the halt.
 
-    The halt is recorded in the ledger or, if that is unavailable, in a file that the agent watches. If halt.namespace
+    The halt is recorded in the ledger or, if that is unavailable, in a file that the agent watches. If `halt.namespace`
     is set, the halt is also written to a ConfigMap, so that it reaches an in-cluster agent that has its own ledger.
-    Exit code 1 means that a fleet could not be halted, or that a fault is active in another cluster, account or server.
-    Such a fault cannot be reverted with this configuration.
+    Exit code 1 means that a fleet could not be halted, or that a fault cannot be reverted because it is in a cluster,
+    account or server that this configuration does not connect to.
     """
     paths = as_paths(config)
     if is_several(paths):

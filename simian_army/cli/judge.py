@@ -244,7 +244,7 @@ def _check_names(new: str, old: str) -> None:
 
 
 def _check_report(report: Path | None, used: Sequence[Path]) -> None:
-    """Raise UsageError if the report path is invalid, or would overwrite one of the ``used`` input files."""
+    """Raise ``UsageError`` if the report path is invalid or points to one of the input files in ``used``."""
     if report is None:
         return
     if report.suffix.lower() not in FORMATS:
@@ -335,7 +335,7 @@ def _parse_missing(text: str) -> float:
 
 
 def _with_missing(measured: Measured, texts: Sequence[str]) -> Measured:
-    """Return the metrics with missing samples replaced by the values of ``--missing``.
+    """Return the metrics with their missing samples replaced by the values passed to ``--missing``.
 
     With several metrics, the form ``NAME=VALUE`` is required, because no single value suits them all: 0 is right for an
     error count but wrong for latency.

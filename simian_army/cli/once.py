@@ -125,7 +125,8 @@ def _value(option: str, value: str | None) -> str:
     """Return an option's value, or an empty string if the option was omitted.
 
     Raises:
-        UsageError: the value is empty. An unset shell variable must not be taken to mean "any target".
+        UsageError: the option was given an empty value. This prevents an unset shell variable from being interpreted as
+            "any target".
     """
     if value is not None and not value.strip():
         raise UsageError(f"{option} is empty: specify a value, or omit {option} to let the monkey choose")

@@ -254,7 +254,7 @@ def _print_eligible(run: Forecast, selects: str, monkey: str, explained: dict[st
 def _print_denials(runs: Sequence[Forecast], *, halted: bool) -> None:
     """Print which guards would deny faults in these runs, and why.
 
-    If the fleet is ``halted``, the halt is not explained again, because the plan already starts with that explanation.
+    If ``halted`` is True, omit the details of the halt, which already appear at the top of the plan.
     """
     for row in refusals(runs, by_key=True):
         denied = f"the {row['guard']} check denies faults in {row['runs']} of {output.count(len(runs), 'run')}"

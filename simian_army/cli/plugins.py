@@ -40,7 +40,8 @@ def plugins(
 
     Pass NAME to see one plug-in's parameters and, for a fault, how it is reverted.
 
-    Set parameters under `with` in the configuration, or under `with.params` for a fault of the `chaos` monkey.
+    In the configuration, set a plug-in's parameters under `with`. If the `chaos` monkey injects a fault, set that
+    fault's parameters under `with.params`.
     """
     found = [*(plugin for kind in KINDS for plugin in installed(kind).values()), *_built_in_guards()]
     names = [plugin.name for plugin in found]

@@ -21,8 +21,9 @@ from simian_army.monitoring import log
 def serve(*, config: ConfigFile = DEFAULT_CONFIG) -> None:
     """Serve canary verdicts over HTTP, for Argo Rollouts, Flagger and pipelines.
 
-    The server reads only `comparisons`, `serve` and, for CloudWatch, `platforms.aws`. It needs no cluster, key or
-    ledger. Configuration changes apply within seconds. The agent (`simian run`) serves the same routes.
+    The server reads only the `comparisons` and `serve` configuration sections, plus `platforms.aws` for CloudWatch. It
+    needs no cluster, fleet key or ledger. Configuration changes apply within seconds. The agent (`simian run`) serves
+    the same routes.
     """
     loaded: LoadedConfig | None = load_for_serving(config)
     log.configure()

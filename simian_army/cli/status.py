@@ -54,8 +54,8 @@ MOST_OVERDUE = 10
 def status(*, config: ConfigFiles = DEFAULT_CONFIGS, as_json: AsJson = False) -> int:
     """Show the agent, halts, active faults and upcoming runs.
 
-    With several fleets, print one line for each. The exit code is then non-zero if a fleet is unreachable or
-    misconfigured.
+    If you specify several fleets, the command prints one line per fleet, and exits with a non-zero code if any fleet is
+    unreachable or misconfigured.
     """
     paths = as_paths(config)
     if is_several(paths):
@@ -258,7 +258,7 @@ def _agent_text(agent: Leader | None, error: str, now: datetime, zone: tzinfo) -
 
 
 def _summary(faults: Sequence[KnownFault], watchdog: WatchdogState, *, is_remote: bool) -> str:
-    """Describe how many faults are active, and where that number comes from."""
+    """Return a message with the number of active faults, noting if the count may be incomplete."""
     count = output.count(len(faults), "fault") if faults else "no faults"
     if is_remote:
         return f"at least {count}" if faults else "unknown (cannot read the agent's ledger)"

@@ -30,7 +30,7 @@ The margin allows for delayed alerts, and for users who remember the time only r
 """
 
 AROUND = timedelta(days=1)
-"""The console lists a workload's faults as context if they occurred within this time of an incident.
+"""How far before and after an incident the console looks for a workload's faults to show as context.
 
 No fault has a planned duration longer than this.
 """

@@ -99,7 +99,7 @@ class FleetState(Value):
 
     @property
     def halted_namespaces(self) -> list[str]:
-        """The namespaces that are halted individually."""
+        """The namespaces in which a namespace-level halt is set."""
         return sorted({halt.scope for answer in self.halts for halt in answer.halts if halt.scope})
 
     def doubts(self) -> Iterator[str]:
@@ -147,7 +147,7 @@ class Readings(Value):
         )
 
     def get(self) -> FleetState:
-        """Run all reads concurrently, and combine their results."""
+        """Read each part of the fleet's state concurrently, and combine the results."""
         leader, halts, records = self.leader.begin(), self.halts.begin(), self.watchdog.begin()
         forgotten, days = self.forgotten.begin(), self.days.begin()
         (watchdog, error), (answers, halts_error) = records(), halts()

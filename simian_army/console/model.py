@@ -45,7 +45,7 @@ class Console(Value):
         return self.context.loaded.settings.console.start
 
     def require_start(self) -> None:
-        """Raise Refused unless the configuration allows console users to start faults."""
+        """Raise ``Refused`` unless the configuration allows console users to start faults."""
         if not self.may_start:
             raise Refused(MAY_NOT_START)
 
@@ -101,7 +101,7 @@ class Answer(Value):
 
 
 class Action(Value):
-    """A handler for POST requests to ``path``. It runs in a thread, and may raise SimianError.
+    """A handler for POST requests to ``path``. It runs in a thread, and may raise ``SimianError``.
 
     If ``starts`` is True, the action is allowed only when `console.start` is enabled.
     """
@@ -114,9 +114,9 @@ class Action(Value):
 class View(Value):
     """A page of the console.
 
-    ``read`` receives the URL's query, runs in a thread, and returns the values for ``template``. It may raise
-    SimianError. If ``is_live`` is True, ``read`` is called every second while the page is open, and the page updates
-    in place.
+    ``read`` is called in a worker thread with the URL's query parameters, and returns the variables for ``template``.
+    It may raise ``SimianError``. If ``is_live`` is True, ``read`` is called every second while the page is open, and
+    the page updates in place.
     """
 
     path: str

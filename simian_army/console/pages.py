@@ -46,7 +46,8 @@ class Pages(Value):
     def answer(self, answer: Answer) -> str:
         """Render the response to a button click.
 
-        The response is a minimal HTML page. The browser's script extracts the result and shows it without a reload.
+        The response is a minimal HTML page. A client-side script extracts the result and displays it without reloading
+        the page.
         """
         return self._layout(answer.word, view=None, content="", answer=answer)
 

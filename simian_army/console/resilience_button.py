@@ -72,7 +72,10 @@ class ResilienceButton(Struct):
         return group in self._tests and self._tests[group].is_running
 
     def state(self, group: str) -> Answer | None:
-        """Return the progress or the result of a workload's latest test; None if this console started none."""
+        """Return the progress or result of a workload's latest test.
+
+        Return None if this console has not started a test for the workload.
+        """
         test = self._tests.get(group)
         if test is None or test.thread is None:
             return None

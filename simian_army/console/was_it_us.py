@@ -96,10 +96,12 @@ def _read(console: Console, turn: threading.Lock, query: Mapping[str, str]) -> M
 
 
 def parse_time(text: str, now: datetime, zone: tzinfo) -> datetime:
-    """Parse a time such as ``14:05``, ``2026-11-23 14:05``, ISO 8601 or ``20m`` (ago). Empty text means now.
+    """Parse a time such as ``14:05``, ``2026-11-23 14:05``, ``20m`` (20 minutes ago) or an ISO 8601 timestamp.
+
+    An empty string means the current time.
 
     Raises:
-        UsageError: the text has another format, or the time is before 2000 or in the future.
+        UsageError: the format is not recognised, or the time is before 2000 or in the future.
     """
     try:
         moment = _read_time(text, now.astimezone(zone)).astimezone(UTC)

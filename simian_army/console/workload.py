@@ -153,7 +153,7 @@ def _causes_in(values: Mapping[str, str]) -> Sequence[CauseRow]:
     """Return the causes that the user entered in the analysis form.
 
     Raises:
-        UsageError: there are none, or one is incomplete.
+        UsageError: no causes were entered, or a cause is incomplete.
     """
     causes = []
     for number in range(1, LEVELS + 1):

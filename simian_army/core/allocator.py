@@ -19,7 +19,10 @@ _SETTINGS = {
 
 
 def tune_malloc() -> None:
-    """Make glibc share one arena between threads and release large blocks. Call this before starting threads."""
+    """Tune glibc's ``malloc`` to share one arena between threads and return large freed blocks to the OS.
+
+    Call this before starting any threads.
+    """
     if platform.libc_ver()[0] != "glibc":
         return
     with suppress(ImportError):  # a Python built without libffi has no ctypes

@@ -24,7 +24,7 @@ class Amount(Value):
         """Parse an integer, or a percentage such as ``50%``.
 
         Raises:
-            ValueError: the value is neither.
+            ValueError: the value is not a whole number or a percentage, or the percentage exceeds 100%.
         """
         text = "" if isinstance(value, bool) else str(value).strip()
         match = _AMOUNT.fullmatch(text)
@@ -38,13 +38,16 @@ class Amount(Value):
         return amount
 
     def of(self, total: int) -> int:
-        """Convert this amount to a count. A percentage is taken of ``total`` and rounded up, so 50% of 5 is 3."""
+        """Convert this amount to a count.
+
+        Percentages are relative to ``total`` and round up, so 50% of 5 is 3.
+        """
         return -(-total * self.number // 100) if self.percent else self.number
 
     def at_most(self, total: int) -> int:
         """Convert this amount to a count, for use as a maximum.
 
-        A percentage is taken of ``total`` and rounded down, so 50% of 5 is 2. It is never rounded below 1.
+        Percentages are relative to ``total`` and are rounded down, to a minimum of 1. For example, 50% of 5 is 2.
         """
         return max(1, total * self.number // 100) if self.percent else self.number
 

@@ -67,7 +67,7 @@ class Announcement(Value):
         return " or ".join(dict.fromkeys(fault.kind for fault in self.faults))
 
     def as_json(self) -> dict[str, Any]:
-        """Return the announcement for JSON output."""
+        """Return the announcement as a JSON-serialisable dictionary."""
         return {
             "run": self.run,
             "monkey": self.entry,

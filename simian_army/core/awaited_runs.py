@@ -26,7 +26,7 @@ LONGEST_WAIT = timedelta(days=7)
 """How long a run that was triggered by a rollout may wait to start before it is dropped."""
 
 BEGUN = (Phase.FIRED, Phase.SKIPPED, Phase.FAILED)
-"""A run is no longer waiting to start once the ledger has one of these events for it."""
+"""The event phases that show that a run is no longer waiting to start."""
 
 
 class AwaitedRun(Value):
@@ -86,7 +86,8 @@ def key_for(ledger: Ledger, monkey: str, workload: Target, revision: str, *, is_
     If the revision already triggered a run, the same key is returned again, so the ledger rejects the duplicate.
     However, if that run was cancelled before it started, for example by a rollback, a new key allows another attempt.
 
-    Return "" for an older revision that has never triggered a run, because rolling back to it must not start one.
+    Return an empty string if the revision is not the newest and has never triggered a run, because a rollback to that
+    revision must not start a run.
 
     Raises:
         LedgerError: the ledger cannot be read.

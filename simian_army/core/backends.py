@@ -25,7 +25,7 @@ class Ledger(Protocol):
 
         Raises:
             AlreadyThere: the ledger has an event with the same key.
-            LedgerError: nothing was written.
+            LedgerError: the write failed, and none of the events were stored.
         """
         ...
 
@@ -83,7 +83,9 @@ class Ledger(Protocol):
         ...
 
     def last_bad_outcome(self, entry: str) -> int:
-        """Return the ledger row number of the latest failure of the monkey named ``entry``, or 0 if there is none.
+        """Return the ledger row number of a monkey's latest failure, or 0 if it has none.
+
+        ``entry`` is the monkey's name.
 
         If an analysis (`simian analyse`) was recorded for the monkey after that failure, return the row number of the
         latest analysis instead.
@@ -191,7 +193,7 @@ class Watchdog(Protocol):
         """Register a fault with the watchdog before injecting it.
 
         Raises:
-            Refused: the watchdog did not confirm, so the fault must not be injected.
+            Refused: the watchdog did not acknowledge the registration, so the fault must not be injected.
         """
         ...
 

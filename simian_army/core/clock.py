@@ -37,7 +37,7 @@ class SystemClock:
         return datetime.now(UTC)  # noqa: TID251 - only here
 
     def monotonic(self) -> float:
-        """Return seconds since an arbitrary start."""
+        """Return the monotonic time, in seconds since an arbitrary reference point."""
         return time.monotonic()  # noqa: TID251 - only here
 
     def wait(self, event: threading.Event, seconds: float) -> bool:

@@ -25,7 +25,10 @@ KEYS: Mapping[str, str] = {
     "mode": "monkeys[].with.mode",
     "dry-run": "dry_run",
 }
-"""The configuration key of each guard. Guards that are not listed depend on labels, halts or the platform's state."""
+"""The configuration key for each guard.
+
+Guards that are not listed have no key: their decisions depend on labels, halts or the platform's state.
+"""
 
 
 def key_of(verdict: Verdict) -> str:

@@ -143,7 +143,7 @@ class LedgerError(SimianError):
 class NoLedger(LedgerError):
     """``ledger`` in simian.yaml is not a valid ledger URL.
 
-    This is not a ConfigError, because active faults can still be reverted without the ledger.
+    This is not a ``ConfigError``, because active faults can still be reverted without the ledger.
     """
 
     exit_code = 2

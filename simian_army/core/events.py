@@ -1,4 +1,4 @@
-"""The events of the audit ledger, and the summaries of faults, runs and groups that are built from them."""
+"""Audit ledger events, and the fault, run and group summaries built from them."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class AuditEvent(RenamedValue):
 
 
 class Run(Value):
-    """One run of a monkey. The same seed and candidates select the same targets.
+    """One run of a monkey. Runs with the same seed and candidates always select the same targets.
 
     - ``entry``: the monkey's name in the configuration.
     - ``at``: the time for which the run was scheduled or requested.
@@ -257,7 +257,7 @@ def finding_data(finding: Finding) -> FindingData:
 
 
 def intent_data(fault: Fault, deadline: datetime) -> IntentData:
-    """Return a fault and its undo data as the payload of its INTENDED event."""
+    """Build the payload for a fault's INTENDED event, including its undo data."""
     target, origin = fault.target, fault.origin
     data = IntentData(
         fault=fault.kind,
@@ -319,7 +319,7 @@ def fault_of(event: AuditEvent) -> tuple[Fault, datetime]:
     """Return the fault that an INTENDED event records, and the fault's deadline in UTC.
 
     Raises:
-        KeyError, TypeError, ValueError: the event's data is not in the format of ``fault_json``.
+        KeyError, TypeError, ValueError: the event's data is not in the format that ``fault_json`` produces.
     """
     return fault_of_json(event.target, event.data)
 
@@ -330,7 +330,7 @@ def fault_of_json(target_id: str, data: Json) -> tuple[Fault, datetime]:
     ``target_id`` is a separate argument because ``data`` does not include it.
 
     Raises:
-        KeyError, TypeError, ValueError: the data is not in the format of ``fault_json``.
+        KeyError, TypeError, ValueError: ``data`` is not in the format that ``fault_json`` produces.
     """
     intent = IntentData.from_json(data, strict=True)
     facts = {OWNERS: intent.owners, WORKLOADS: intent.workloads}

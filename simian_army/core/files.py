@@ -21,7 +21,7 @@ def beside(path: Path, end: str) -> Path:
 def replace_file(path: Path, text: str | bytes, mode: int = 0o600, *, durable: bool = True) -> None:
     """Atomically create or replace a file, with the permissions ``mode``, subject to the umask.
 
-    With ``durable``, the file is on disk when this returns.
+    If ``durable`` is true, the file is flushed to disk with ``fsync`` before this function returns.
 
     Raises:
         OSError: the file could not be written; the old one is intact.

@@ -18,8 +18,8 @@ _MEMBERS = "members"
 def more_members(group: str, noun: str, now: int, needed: int) -> Fix:
     """Return a suggestion to scale a workload from ``now`` to ``needed`` replicas, so that a fault can be allowed.
 
-    ``noun`` is the word for the replicas, such as "pods" or "instances". Relaxing the guard's limit is deliberately not
-    suggested, because that would affect the whole fleet.
+    ``noun`` is the word for the replicas, such as "pods" or "instances". The suggestion deliberately leaves the guard's
+    limit unchanged, because relaxing the limit would affect the whole fleet.
     """
     if "/DaemonSet/" in group:
         text = f"run {group} on {needed} or more nodes, or exclude the DaemonSet from faults"

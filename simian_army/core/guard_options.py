@@ -45,11 +45,11 @@ class GuardOptions(Value):
       ``held`` set, and has neither the fault history (``recent``) nor group health.
     - ``faults_only``: skip the guard for resilience tests (`simian test`), which do not harm existing pods.
 
-    What `simian plan` and `simian why` assume about later runs:
+    Flags that help `simian plan` and `simian why` predict verdicts for future runs:
 
     - ``same_later``: the verdict for a target will not change, so the guard is called only once.
-    - ``temporary``: a denial expires on its own, as a blackout does. Forecasts do not fetch a target's full details for
-      such a guard, unless ``same_later`` is also set. The guard sees only the data from listing the targets.
+    - ``temporary``: a denial expires on its own, as a blackout does. Unless ``same_later`` is also set, forecasts give
+      the guard only the data returned when the targets were listed, not each target's full details.
 
     For ``early`` guards, which may be called for thousands of targets:
 

@@ -16,7 +16,10 @@ from simian_army.core.threads import Late, TimeLimited
 from simian_army.core.values import Value
 
 MAX_REASON = 1000
-"""A third-party guard's reason is truncated to this many characters."""
+"""The maximum length, in characters, of the reason in a third-party guard's verdict.
+
+Longer reasons are truncated.
+"""
 
 
 PLUGINS = "safety.guards"
@@ -126,7 +129,7 @@ class ThirdPartyGuard:
             return self._denial(str(error) if isinstance(error, PluginError) else type(error).__name__)
 
     def looks_back_to(self, now: datetime) -> datetime:
-        """Ask the plug-in how far back it needs the fault history to go, and return that time.
+        """Return the earliest time from which the plug-in needs the fault history.
 
         If the plug-in raises an error or times out, return ``now``, and deny all faults until a later call succeeds.
         """
@@ -165,7 +168,7 @@ class ThirdPartyGuard:
 
 
 def _is_valid_fix(fix: object) -> bool:
-    """Return True if a plug-in's ``Fix`` has the declared field types, so that it is safe to print later."""
+    """Return True if a plug-in's ``Fix`` is safe to print: its fields have valid types and lengths."""
     if type(fix) is not Fix or not isinstance(fix.place, tuple) or len(fix.place) != 2:
         return False
     texts = (fix.change, fix.text, fix.key, fix.value or "", *fix.place)

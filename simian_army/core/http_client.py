@@ -136,7 +136,8 @@ def download(url: str, accept: str, *, timeout: float, limit: int) -> HttpRespon
     """Download a document of the media type ``accept``, following redirects. The URL may contain credentials.
 
     Raises:
-        HttpError: no complete response arrived within the limits. ``timeout`` includes the time spent on redirects.
+        HttpError: the request failed, the response exceeds ``limit`` bytes, or the download took longer than
+            ``timeout`` seconds, including redirects.
         ValueError: a redirect is unsafe, or there are too many.
     """
     deadline, parts = _CLOCK.monotonic() + timeout, split_url(url)

@@ -1,4 +1,4 @@
-"""Kubernetes' rules for quantities, such as ``100m`` or ``1.5Gi``, and for pod tolerations."""
+"""Parse quantities, such as ``100m`` or ``1.5Gi``, and match tolerations to taints, as Kubernetes does."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def is_quantity(text: str) -> bool:
 
 
 def parse_quantity(quantity: object) -> Decimal:
-    """Return the numeric value of a quantity.
+    """Return the numeric value of a Kubernetes resource quantity, such as ``500m`` or ``1Gi``.
 
     Raises:
         ValueError: the quantity is invalid.
@@ -44,7 +44,10 @@ def tolerates(tolerations: Sequence[Mapping[str, Any]] | None, taint: Mapping[st
 
 
 def tolerated_seconds(tolerations: Sequence[Mapping[str, Any]] | None, taint: Mapping[str, Any]) -> float:
-    """Return how many seconds the taint is tolerated, or FOREVER. The shortest matching toleration wins."""
+    """Return how many seconds a pod tolerates the taint, or ``FOREVER`` if there is no time limit.
+
+    If several tolerations match, the shortest applies. If none match, the result is 0.
+    """
     limits = [toleration.get("tolerationSeconds") for toleration in tolerations or () if _matches(toleration, taint)]
     return min((FOREVER if limit is None else limit for limit in limits), default=0)
 

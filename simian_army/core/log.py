@@ -22,7 +22,7 @@ def warn(event: str, **words: str) -> None:
 
 
 def error(event: str) -> None:
-    """Log the error that ends this process."""
+    """Log a fatal error before the process exits."""
     _logger().error(event)
 
 
@@ -46,7 +46,7 @@ MIN_LENGTH = 6  # characters; a shorter part of a URL may be a common word, and 
 
 
 def secret_masker(*secrets: Any) -> Callable[[str], str]:
-    """Return a function that replaces secrets in a text with ``***``.
+    """Return a function that replaces secrets in a string with ``***``.
 
     ``secrets`` are strings, possibly nested in lists and mappings. A part of a secret, such as the token in a URL, is
     masked even if it appears without the rest.

@@ -56,7 +56,9 @@ _FIELDS = {"fleet": str, "run": str, "kind": str, "deadline": str, "undo": dict,
 
 
 def sign(key: bytes, unsigned: Mark, target: Target) -> Mark:
-    """Return the mark, signed with the fleet key. The signature covers the id of the fault's target.
+    """Sign a mark (the record of an active fault) with the fleet key, and return the signed copy.
+
+    The signature also covers the target's ID.
 
     Raises:
         UsageError: the key is empty, or the deadline has no time zone.

@@ -30,7 +30,7 @@ class Pace(PublicValue):
     steady: bool = False
 
     def __str__(self) -> str:
-        """Return the pace in words: ``1 in 5 working days``."""
+        """Describe the average frequency, for example ``1 in 5 working days``."""
         days = "working day" if self.working else "day"
         if self.mean < 1:
             return f"{1 / self.mean:.4g} a {days}"
@@ -348,7 +348,8 @@ platform detected that the steady state was violated.
 STEPS = "platform_steps"
 """The key in ``Evidence.facts`` under which a revert lists what the platform did during the fault.
 
-Each item has ``at`` (ISO time) and ``text``. The ledger stores the list under the same key, and reports show it.
+Each item has the keys ``at`` (an ISO 8601 timestamp) and ``text``. The ledger stores the list under the same key, and
+reports show it.
 """
 
 
@@ -394,7 +395,7 @@ class Needs(PublicValue):
 
     - ``faults``: the fault kinds that the monkey may propose.
     - ``kinds``: the target kinds that a read-only monkey inspects. Such a monkey sets this instead of ``faults``.
-    - ``facts``: the names of the extra data that the monkey needs in ``Target.facts``.
+    - ``facts``: the ``Target.facts`` keys for any extra data that the monkey needs.
     """
 
     faults: tuple[str, ...] = ()

@@ -9,7 +9,7 @@ in payloads.py.
 
 To rename something, rename it in the code and add a row here. Any further steps depend on what you rename:
 
-- a command, an option, an event or a key of a configuration file: nothing else to do.
+- a command, an option, an event or a configuration key: nothing else to do.
 - a field of a public value such as ``Scene``: its class must be a ``RenamedValue`` (simian_army/core/values.py). Then
   ``scene.leashed``, ``Scene(leashed=True)`` and ``dataclasses.replace(scene, leashed=True)`` work like ``dry_run``.
 - an attribute that fault kinds declare: nothing else to do.

@@ -124,8 +124,8 @@ def needs_of(monkey: _HasNeeds, platform: str) -> Needs:
 def optional_kinds_of(monkey: object, platform: str, affected: Collection[str]) -> tuple[str, ...]:
     """Return any extra kinds of resource that a read-only monkey needs to inspect.
 
-    ``affected`` lists the kinds that the fleet injects faults into. The result depends on that list, because some
-    checks run only for the kinds in it.
+    ``affected`` lists the resource kinds that the fleet injects faults into. Some checks run only if a particular
+    resource kind is in this list.
     """
     return monkey.optional_kinds(platform, affected) if isinstance(monkey, HasOptionalKinds) else ()
 

@@ -71,7 +71,7 @@ def confirm_reverts(
 def check_origin(platform: object, fault: Fault, *, by_address: bool = False) -> None:
     """Check that the platform is connected to the cluster in which the fault was injected.
 
-    Faults recorded by early releases do not name their cluster, so they always pass this check.
+    Faults recorded by early versions of Simian Army do not name their cluster, so they always pass this check.
 
     Raises:
         WrongPlace: the platform is connected to another cluster.
@@ -137,7 +137,10 @@ def failed_revert(error: Exception) -> Evidence:
 
 
 def describe_cluster(cluster: Identity) -> str:
-    """Describe a cluster: ``cluster 5f1c0a52 (context eu, server https://eu.example.com, CA 9d2f41c07ab3)``."""
+    """Format a cluster's identity for use in messages.
+
+    For example: ``cluster 5f1c0a52 (context eu, server https://eu.example.com, CA 9d2f41c07ab3)``.
+    """
     parts = {"context": cluster.name, "server": cluster.endpoint, "CA": cluster.authority[:12]}
     details = ", ".join(f"{label} {value}" for label, value in parts.items() if value)
     name = f"cluster {cluster.id}" if cluster.id else "a cluster whose UID cannot be read"

@@ -145,7 +145,7 @@ def declared_params(params: Params) -> dict[str, Param]:
 
 
 def find_problems(kind: str, declared: Params, given: Json) -> Iterator[ParamProblem]:
-    """Yield the problems with the parameters given to a fault of this kind."""
+    """Validate a fault's parameters, and yield a problem for each unknown, invalid or missing one."""
     for name in sorted(map(str, given.keys() - declared.keys())):
         hint = suggest(name, declared) or f"available: {', '.join(declared) or 'none'}"
         yield ParamProblem(name, f"{kind} has no parameter {name}", hint)

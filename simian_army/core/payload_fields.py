@@ -31,7 +31,7 @@ ARRAY: Types = (list, tuple)
 NO_KEYS: Mapping[str, Any] = MappingProxyType({})
 
 NO_TIME = datetime.fromtimestamp(0, UTC)
-"""The default value of a time field."""
+"""The default value for timestamp fields in event payloads."""
 
 _MISSING = object()
 
@@ -96,7 +96,10 @@ class Payload:
 
 
 class _Field(property):
-    """A property that reads one payload field. Its ``write`` function returns the keys and values to store."""
+    """A property that reads one field from an event's payload.
+
+    ``write`` does the reverse: it converts a value to the entries to store in the payload.
+    """
 
     write: Callable[[Any], Json]
 

@@ -47,7 +47,7 @@ from simian_army.core.targets import PLACES, WORKLOADS, ObjectReference, Places,
 
 
 class TargetRow(Payload):
-    """An event's target. ``name`` is the display name: ``pod shop/web-1``."""
+    """An event's target. ``name`` is its display name, such as ``pod shop/web-1``."""
 
     platform: str = text("platform")
     kind: str = text("kind")
@@ -153,7 +153,7 @@ class WarningRow(SelectedRow):
 class DeniedRow(SelectedRow):
     """A denied fault. ``changes`` holds the suggested fix for each guard's denial.
 
-    Events written by early releases have no ``group``.
+    Events written by early versions of Simian Army have no ``group``.
     """
 
     group: str | None = stored("group", (str,), None)
@@ -204,9 +204,9 @@ class RunData(SelectionData):
 class SummaryData(SelectionData):
     """A run's summary, stored as the payload of a DENIED or CLOSED event that has no target.
 
-    A summary is written if a user requested the run, or if we need to explain why faults were not injected.
+    A summary is written if a user requested the run, or if an explanation is needed for faults that were not injected.
 
-    ``taken`` is how many faults were allowed, and ``denied_by`` counts the denials by guard.
+    ``taken`` is the number of faults that were allowed, and ``denied_by`` counts the denials by guard.
     """
 
     taken: int = integer("taken")
@@ -312,7 +312,7 @@ class FaultData(CheckedData):
 
 
 class PendingData(FaultData):
-    """The payload of a PENDING event: a fault that awaits approval, with the fields of its ``Run``.
+    """The payload of a PENDING event, which describes a fault awaiting approval and the run it belongs to.
 
     ``approve`` is the command that approves the fault, and ``until`` is the deadline for running that command.
     """
@@ -586,7 +586,7 @@ class SteadyStateData(EventData):
 
     It holds the fields of a ``Measurement`` or a ``Conclusion``, plus the following:
 
-    - ``step``: the number of a game day's step; 0 for the whole game day.
+    - ``step``: the game day step number, or 0 for the whole game day.
     - ``subject``: set if something other than a fault, such as a rollout, triggered the checks.
     - ``runs``: the runs that a game day's conclusion covers.
     - ``unmeasured``: why no test requests were sent to a workload's Service. If set, the event has no measurement.
@@ -743,7 +743,7 @@ class ComparisonData(EventData):
 
     @staticmethod
     def pattern(quoted_name: str, *, is_good: bool) -> str:
-        """Return a SQL LIKE pattern that finds the ledger rows of the named canary comparison.
+        """Return a SQL LIKE pattern that finds the ledger rows for the named canary comparison.
 
         If ``is_good`` is True, it matches the rows that mark a release as good. Otherwise, it matches the rows that
         hold comparison results. The pattern assumes that the keys of the stored JSON are sorted.

@@ -28,10 +28,13 @@ KINDS = {
 """Maps each kind of plug-in to the entry point group that packages use to register their plug-ins."""
 
 OURS = "simian-army"
-"""The name of our own distribution."""
+"""The name of Simian Army's own Python distribution package."""
 
 CONFORMITY = "conformity"
-"""The name of the conformity monkey. `simian conform` and the `conformity` guard also use its rules."""
+"""The name of the conformity monkey.
+
+`simian conform` and the `conformity` guard use the same rules as this monkey.
+"""
 
 _WITHOUT_QUOTES = str.maketrans("", "", "'\"")
 _PARAMETER = re.compile(r"^    (\w+): (.*?)(?=^    \w+: |\Z)", re.MULTILINE | re.DOTALL)
@@ -66,7 +69,7 @@ class Plugin(Value):
         """Instantiate the fault kind with its platform's client.
 
         Raises:
-            PluginError: its constructor failed or took too long.
+            PluginError: the fault kind's constructor failed or took too long.
         """
         make: Any = partial(self.make, port) if self.make else None
         try:
@@ -132,7 +135,10 @@ class Plugin(Value):
                 yield name, f"{meaning} ({value})" if meaning and value else meaning or value or "not set by default"
 
     def undo_info(self) -> Mapping[str, Any]:
-        """Return how a fault is undone and which permissions it needs. Empty if the plug-in is not a fault."""
+        """Describe how to undo this plug-in's fault, and list the permissions that the fault needs.
+
+        Return an empty mapping if the plug-in does not provide a fault.
+        """
         if self.kind != "fault" or self.make is None:
             return {}
         options = self.options

@@ -13,7 +13,7 @@ from simian_army.core.model import Target
 from simian_army.core.values import Value
 
 KILLED = 137
-"""The exit code after SIGKILL."""
+"""The exit code of a container that was killed by SIGKILL."""
 
 
 class Termination(Value):
@@ -138,9 +138,9 @@ class PodListener(Protocol):
 
 
 class Callers(Value):
-    """The workloads that are assumed to call a Service because they refer to it.
+    """The workloads that refer to a Service and are therefore assumed to be its clients.
 
-    ``gaps`` describes anything that could not be read, in which case some callers may be missing.
+    ``gaps`` describes anything that could not be read. If there are gaps, some callers may be missing.
     """
 
     groups: frozenset[str] = frozenset()
@@ -150,7 +150,7 @@ class Callers(Value):
 class PodSource(Protocol):
     """Watches the pods of one cluster during a fault.
 
-    Read errors are passed on as messages instead of being raised, so that the report can point out gaps in the data.
+    Read errors are reported as messages rather than raised, so that the report can point out gaps in the data.
     """
 
     def follow(self, group: str, listener: PodListener) -> Callable[[], None]:

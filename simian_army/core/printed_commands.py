@@ -1,4 +1,4 @@
-"""Build the commands that our output suggests to users. Each one specifies which config file or cluster to use."""
+"""Build the commands that are suggested to users, including the config file or cluster to use."""
 
 from __future__ import annotations
 
@@ -104,7 +104,9 @@ def thread_destination(destination: Destination) -> Iterator[None]:
 
 
 def simian(template: str, *values: CommandValue) -> str:
-    """Build a ``simian`` command: ``simian("why {}", "shop/web")`` gives ``simian why shop/web -c /etc/simian.yaml``.
+    """Build a ``simian`` command line by inserting ``values`` into ``template``.
+
+    For example, ``simian("why {}", "shop/web")`` returns ``simian why shop/web -c /etc/simian.yaml``.
 
     The template is trusted, but values such as object names are untrusted, so each is quoted as a single argument. The
     result is empty if a value looks like an option or is not printable. The other command builders in this module treat
@@ -115,7 +117,7 @@ def simian(template: str, *values: CommandValue) -> str:
 
 
 def as_called(text: str) -> str:
-    """Rewrite the ``simian`` commands in a text to match how this process was invoked.
+    """Rewrite the ``simian`` commands in ``text`` to match how this process was invoked.
 
     This is needed because ``simian`` may not be on PATH. Use this function only for local output, not for text
     that others will read, such as ledger events and notifications.
@@ -150,7 +152,7 @@ def for_others(command: str) -> str:
 
 
 def installation(*packages: str) -> str:
-    """Return the command that installs packages into the environment of this process."""
+    """Return the command that installs packages into the current Python environment."""
     names, python = " ".join(map(quote, packages)), quote(sys.executable)
     # Environments created by `uv tool install` have no pip.
     return f"{python} -m pip install {names}" if find_spec("pip") else f"uv pip install --python {python} {names}"
@@ -189,7 +191,10 @@ def aws(template: str, *values: CommandValue) -> str:
 
 
 def is_kind(text: str) -> bool:
-    """Return True if kubectl would read the text as exactly one kind; ``pods,secrets`` would name two."""
+    """Return True if kubectl would interpret the text as a single resource kind.
+
+    For example, ``pods`` is a single kind, but ``pods,secrets`` is not.
+    """
     return bool(_KIND.fullmatch(text))
 
 

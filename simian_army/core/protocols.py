@@ -219,7 +219,7 @@ class Platform(Protocol):
     def health(self, target: Target, *, floors: bool = False) -> Health:
         """Return the health of the target's group.
 
-        If ``floors`` is True, include the lower limits on the group's size, such as PodDisruptionBudgets.
+        If ``floors`` is True, include the group's minimum size requirements, such as those set by PodDisruptionBudgets.
         """
         ...
 
@@ -328,7 +328,7 @@ class ConfiguredMonkey(Value, dict=True):
         """Return the distinct targets that the selectors match.
 
         Raises:
-            PlatformError: none of a selector's namespaces, regions or servers could be read.
+            PlatformError: the search failed in every namespace, region or server that one of the selectors covers.
         """
         return self.search()[0]
 
@@ -336,7 +336,7 @@ class ConfiguredMonkey(Value, dict=True):
         """Return the matching targets, and an error message for each unreadable namespace, region or server.
 
         Raises:
-            PlatformError: nothing could be read.
+            PlatformError: the search failed in every namespace, region or server that a required selector covers.
         """
         if self.begun:
             return self.begun.result()
@@ -355,7 +355,7 @@ class ConfiguredMonkey(Value, dict=True):
         """Search each namespace, region or server separately, after the combined search failed.
 
         Raises:
-            PlatformError: the original ``error``, if every part failed too.
+            PlatformError: all of the separate searches failed too, so the original ``error`` is re-raised.
         """
         parts = self.parts(selector)
         is_optional = selector.kind in self.optional and len(self.selectors) > 1
@@ -381,9 +381,9 @@ class Notice(PublicValue):
     """A notification of one event. The one-line ``title`` and short ``body`` are plain text that needs no escaping.
 
     ``severity`` is ``info``, ``warning`` or ``error``. ``facts`` describes the event in machine-readable form, with the
-    keys fleet, phase, run, monkey, target, owners, fault, at (ISO time), actor, dry_run and embedded. For a failed
-    rollout it also has ``rollout``, which holds the same payload that is sent to the webhook configured in
-    ``immune.hook``.
+    keys ``fleet``, ``phase``, ``run``, ``monkey``, ``target``, ``owners``, ``fault``, ``at`` (an ISO 8601 timestamp),
+    ``actor``, ``dry_run`` and ``embedded``. For a failed rollout it also has ``rollout``, which holds the same payload
+    that is sent to the webhook configured in ``immune.hook``.
     """
 
     title: str

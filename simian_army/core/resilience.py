@@ -61,7 +61,7 @@ class WeaknessId(StrEnum):
 class VerifiedPatch(Value):
     """A patch that is known to fix a workload's weakness: the test was repeated with the patch applied, and passed.
 
-    ``operations`` is a JSON patch, ``manifest`` shows the same change as a part of the manifest, and ``verified``
+    ``operations`` is a JSON patch, ``manifest`` shows the same change as a manifest snippet, and ``verified``
     describes what the repeated test measured.
     """
 

@@ -27,7 +27,7 @@ class RevertFailure(Value):
 
     @classmethod
     def from_data(cls, data: EndData) -> RevertFailure:
-        """Read a revert failure from the data of a STUCK event or from a watchdog's record."""
+        """Read a revert failure from a ``STUCK`` event's payload or from a watchdog record."""
         return cls(data.coded_detail, tuple(data.unmarked))
 
     def as_data(self) -> EndData:

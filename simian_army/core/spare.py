@@ -53,8 +53,8 @@ def spare_command(target: Target, *days: date) -> str:
     """Return the kubectl command that excludes a target from faults on these days (in the fleet's time zone).
 
     For a pod, the command annotates the owning workload, because the pod may be replaced. Any other target is annotated
-    directly. Dates already on the object are preserved. The result is empty outside Kubernetes, or if no such command
-    can be built.
+    directly. Any dates already listed in the annotation are kept. Return an empty string if the target is not a
+    Kubernetes object or the command cannot be built.
     """
     spared = workload_of(target)
     if target.platform != "kubernetes" or not is_kind(spared.kind):

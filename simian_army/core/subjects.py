@@ -36,8 +36,8 @@ class Subject(Value):
 class Location(Value):
     """The cluster, AWS account or toxiproxy server in which a fault was injected or a test was run.
 
-    ``id`` identifies it (a cluster by its uid), and ``name`` is its display name. Both are empty if unknown.
-    ``embedded`` is True for the built-in demo servers.
+    ``id`` is the location's identifier (for a cluster, its UID), and ``name`` is its display name. Both are empty if
+    unknown. ``embedded`` is True for the built-in demo servers.
     """
 
     platform: str

@@ -133,9 +133,9 @@ OPT_OUT = "simian-army/opt-out"
 """The label that excludes an object from faults. It also excludes everything that belongs to that object."""
 
 OPTED_IN, OPTED_OUT = "opted-in", "opted-out"
-"""When a group opts in or out, the ledger records a FOUND event with one of these values as its ``rule``.
+"""The ``rule`` values for the FOUND events that record when a group opts in or out.
 
-The unique key of such an event starts with the same value, as in ``opted-in/shop/Deployment/web``.
+The event's unique key also starts with this value, as in ``opted-in/shop/Deployment/web``.
 """
 
 CALENDAR = "simian-army/calendar"
@@ -317,7 +317,10 @@ If a fault on the target also affects other objects, such as the pods on a drain
 """
 
 MOST_WORKLOADS = 10
-"""The maximum number of workloads recorded for a fault's target. A drained node may run pods from hundreds."""
+"""The maximum number of workloads recorded for a fault's target.
+
+The limit is needed because a single node may run pods from hundreds of workloads.
+"""
 
 
 class ObjectReference(NamedTuple):

@@ -130,7 +130,7 @@ def age(length: timedelta) -> str:
 def quoted(value: object) -> str:
     """Quote untrusted text: on one line, without control characters, and truncated to 60 characters.
 
-    Other values, such as numbers, are returned as their ``repr``.
+    For a value that is not a string, such as a number, return its ``repr``.
     """
     text = value if isinstance(value, str) else repr(value)
     if len(text) > SHOWN:
@@ -157,7 +157,10 @@ def one_line(text: str, most: int) -> str:
 
 
 def join_first(texts: Sequence[str], most: int, separator: str = ", ") -> str:
-    """Join the first ``most`` texts and count the rest: ``a, b and 3 more``, or ``a; b; and 3 more``."""
+    """Join the first ``most`` strings, and append the number of strings that were omitted.
+
+    For example, the result may be ``a, b and 3 more`` or ``a; b; and 3 more``.
+    """
     more = len(texts) - most
     rest = f"{separator if ';' in separator else ' '}and {more} more" if more > 0 else ""
     return separator.join(texts[:most]) + rest

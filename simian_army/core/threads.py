@@ -89,8 +89,8 @@ class TimeLimited:
 
         Raises:
             Late: the call timed out. Until ``work`` returns, every further call raises ``Late`` immediately.
-            PluginError: ``work`` raised something other than an Exception, such as SystemExit.
-            Exception: any error that ``work`` raised.
+            PluginError: ``work`` raised an exception that does not derive from ``Exception``, such as ``SystemExit``.
+            Exception: any other error that ``work`` raised.
         """
         if not self._turn.acquire(timeout=self.limit):
             raise Late(f"timed out after {self.limit:g} s waiting for earlier calls to the plug-in to finish")
@@ -164,7 +164,11 @@ class PeriodicWork(Protocol):
 
 
 class PeriodicTask(Struct):
-    """Runs ``work`` in a thread every ``every`` seconds. ``stop`` waits up to ``leave`` seconds for the thread."""
+    """Runs ``work`` periodically in a background thread.
+
+    ``every`` is the interval between runs, and ``leave`` is how long ``stop`` waits for the thread to exit. Both are in
+    seconds.
+    """
 
     work: PeriodicWork
     clock: Clock

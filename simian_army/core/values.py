@@ -20,8 +20,9 @@ V = TypeVar("V")
 class Value(Struct, frozen=True):
     """Base class for immutable values, which are declared like frozen dataclasses.
 
-    Dataclasses are avoided because each can add a millisecond to startup, whereas a ``Value`` class is almost free.
-    For the same reason, mutable classes derive from ``Struct`` unless they need a dataclass feature.
+    Dataclasses are avoided because defining one can add a millisecond to startup, whereas defining a ``Value`` class
+    costs almost nothing. For the same reason, mutable classes derive from ``Struct`` unless they need a dataclass
+    feature.
     """
 
 

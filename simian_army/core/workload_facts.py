@@ -3,7 +3,7 @@
 The data is stored in ``Target.facts`` as plain JSON when a monkey requests it. The engine supplies the fault history
 (``HISTORY``), and the platform supplies the rest, using None for anything that it cannot read.
 
-The functions below convert the JSON to typed values. They return None if it is missing or malformed.
+The functions below convert the JSON to typed values. They return None if the data is missing or malformed.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ AUTOSCALERS = "autoscalers"
 """The key in ``Target.facts`` for a workload's list of ``Autoscaler`` entries, which may be empty."""
 
 SCALED_OBJECT = "ScaledObject"
-"""The kind of KEDA's autoscaling resource. KEDA creates a HorizontalPodAutoscaler for each ScaledObject."""
+"""The ``kind`` of KEDA's custom resource. KEDA creates a HorizontalPodAutoscaler for each ScaledObject."""
 
 SERVICES = "services"
 """The key in ``Target.facts`` for the Services that expose a workload's pods, as a list of ``ServedBy`` entries."""
@@ -54,7 +54,7 @@ HISTORY = "history"
 """The key in ``Target.facts`` for a workload's fault ``History``. The engine fills it in from the ledger."""
 
 HISTORY_DAYS = 180
-"""How many days of a workload's past faults and resilience tests are read from the ledger."""
+"""How many days to look back in the ledger for a workload's faults and resilience tests."""
 
 SOURCES = {
     BUDGETS: "PodDisruptionBudgets",
@@ -119,7 +119,8 @@ class Placement(Value):
 class Autoscaler(Value):
     """A workload's HorizontalPodAutoscaler (HPA), or the KEDA ScaledObject that created the HPA.
 
-    ``least`` and ``most`` are its replica limits, and ``field`` names the object's field that holds the minimum.
+    ``least`` and ``most`` are the minimum and maximum replica counts. ``field`` is the name of the field that sets the
+    minimum.
     """
 
     kind: str
@@ -148,7 +149,7 @@ class PastFault(Value):
     """A fault that affected the workload, and its outcome: ``clean``, ``bad`` or ``inconclusive``.
 
     - ``kind``: the fault kind. ``run``: the id of its run.
-    - ``days``: the days since its outcome was recorded.
+    - ``days``: the number of days since its outcome was recorded.
     - ``seconds``: how long the workload took to recover; None if unknown.
     - ``steady_state``: ``held``, ``broken`` or ``inconclusive``; empty if it was not measured.
     - ``requests``: how many probe requests were sent to the workload between the injection and the outcome. Probes

@@ -1,4 +1,4 @@
-"""The embedded AWS API: a moto server on a free port of 127.0.0.1."""
+"""The embedded AWS API: a moto server that listens on a free port on ``127.0.0.1``."""
 
 from __future__ import annotations
 

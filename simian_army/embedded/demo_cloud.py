@@ -1,4 +1,7 @@
-"""The AWS resources of ``simian demo``: two instances and an Auto Scaling group. Some have opted in to faults."""
+"""The AWS resources for ``simian demo``: two instances and an Auto Scaling group.
+
+Some of these resources have opted in to faults.
+"""
 
 from __future__ import annotations
 

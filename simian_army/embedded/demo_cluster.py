@@ -1,4 +1,7 @@
-"""The Kubernetes objects of ``simian demo``: a small shop on three nodes. Some workloads have opted in to faults."""
+"""The Kubernetes objects for ``simian demo``: a small online shop that runs on three nodes.
+
+Some of its workloads have opted in to faults.
+"""
 
 from __future__ import annotations
 

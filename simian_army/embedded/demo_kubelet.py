@@ -33,7 +33,10 @@ _GRACE = "metadata.deletionGracePeriodSeconds"
 
 
 class DemoKubelet:
-    """Runs the test pods of one cluster. Implements ``Kubelet`` (kube/controllers/manager.py)."""
+    """A simulated kubelet that runs an embedded cluster's test pods.
+
+    It implements ``Kubelet``, which is defined in ``kube/controllers/manager.py``.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.is_stopped = cluster, False

@@ -22,7 +22,7 @@ class DemoServer:
         self._server: asyncio.Server | None = None
 
     async def start(self) -> int:
-        """Listen on a free port of 127.0.0.1, and return the port."""
+        """Listen on ``127.0.0.1`` using a free port, and return the port number."""
         self._server = await asyncio.start_server(_respond, "127.0.0.1", 0)
         return int(self._server.sockets[0].getsockname()[1])
 

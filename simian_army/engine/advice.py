@@ -18,7 +18,10 @@ PROXY_OPT_IN = "platforms.toxiproxy.opt_in"
 
 
 class Change(Value):
-    """A suggested fix for a denied fault: which ``guard`` denied it, for what ``reason``, and what to ``change``."""
+    """A suggested fix for a denied fault.
+
+    ``guard`` names the guard that denied the fault, ``reason`` explains the denial, and ``change`` describes the fix.
+    """
 
     guard: str
     reason: str

@@ -163,7 +163,7 @@ def find_reach(context: CheckContext, entry: ConfiguredMonkey, fault: Fault) -> 
 def scopes_of(fault: Fault, reach: Sequence[Target]) -> frozenset[str]:
     """Return the scopes, such as namespaces, of the fault's target and of everything else it affects (``reach``).
 
-    Faults can be halted in each scope separately.
+    A halt can be limited to any one of these scopes.
     """
     return frozenset({fault.target.scope, *(other.scope for other in reach)}) - {""}
 
@@ -172,7 +172,7 @@ def health_of_groups(entry: ConfiguredMonkey, members: Mapping[str, Target], *, 
     """Return the health of each group. If the read fails, every group's health is reported as unknown.
 
     ``members`` maps each group's name to any one of its pods or instances. If ``floors`` is True, the result includes
-    the lower limits on each group's size, such as PodDisruptionBudgets.
+    each group's minimum size requirements, such as those set by PodDisruptionBudgets.
     """
     try:
         return entry.survey(list(members.values()), floors=floors)

@@ -89,7 +89,7 @@ class DueAfter(Value):
         return self.fleet is not None or self.monkeys.get(entry) is not None
 
     def among(self, entry: str, candidates: Sequence[Target], now: datetime) -> Due:
-        """Return the groups that are overdue for a fault. Only the groups of the ``candidates`` are checked.
+        """Return the candidate targets' groups that are overdue for a fault.
 
         The ``due_after`` setting limits how long a group may go without a fault. It can be set for the fleet and for
         each monkey, and a group is overdue when it reaches either limit. ``entry`` is the monkey's name.

@@ -200,10 +200,10 @@ class SleepDetector(Struct):
     """Detects that this process was paused, for example by SIGSTOP or a frozen container.
 
     Active faults go unchecked during a pause, and the watchdog may revert them. The detector uses the monotonic clock,
-    because a jump in the wall clock could be a mere adjustment.
+    so that a change to the system time is not mistaken for a pause.
 
     It cannot detect that the whole machine was suspended, since that stops the monotonic clock too. The leader lease
-    covers that case, because it also expires by the wall clock.
+    covers that case, because its expiry is also checked against the wall clock.
     """
 
     clock: Clock

@@ -47,9 +47,9 @@ MAX_NAMED = 5
 """The maximum number of affected groups that a message lists."""
 
 MAX_REVERT_WAIT = 10.0
-"""The maximum time that health checks wait for reverts in progress, in seconds.
+"""How many seconds a health check may be postponed while reverts are in progress.
 
-Without a limit, a failing revert could block them forever.
+Without a limit, a failing revert could block health checks forever.
 """
 
 GroupsHealth: TypeAlias = Callable[[str, Sequence[str]], Mapping[str, Health]]
@@ -144,7 +144,7 @@ class GroupRecoveryCheck(Struct):
     def overdue(self, open_fault: OpenFault) -> list[AuditEvent]:
         """Check whether a group has missed its deadline to recover from an irreversible fault, such as an eviction.
 
-        If so, return the JUDGED event that records the failure. It is returned at most once for each fault.
+        If so, return the JUDGED event that records the failure. This event is returned at most once for each fault.
         """
         pending = self._pending_result(open_fault, open_fault.held.until)
         if open_fault.judged or self.context.clock.monotonic() - pending.since <= pending.limit:
@@ -174,7 +174,7 @@ class GroupRecoveryCheck(Struct):
             return self._pending.keys() | self._waiting.keys() | self.measurements.kept()
 
     def pending(self, run: str = "") -> int:
-        """Return how many results are still outstanding, for one ``run`` or by default for all runs.
+        """Return the number of pending results for ``run``, or for all runs if ``run`` is empty.
 
         This is the number of faults that have ended but have no outcome yet, plus the number of runs whose steady-state
         probes have not reached a verdict.

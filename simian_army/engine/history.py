@@ -78,9 +78,9 @@ def read_faults(
 ) -> Mapping[str, Sequence[PastFault]]:
     """Return each group's faults from the last ``HISTORY_DAYS`` days, newest first.
 
-    ``embedded`` selects either the faults on simulated platforms, such as the demo's, or those on real platforms. The
-    two are never mixed, because a simulation proves nothing about a real system. ``ignored`` holds the ids of the runs
-    to leave out.
+    If ``embedded`` is True, return faults from simulated platforms, such as the demo cluster; otherwise, return faults
+    from real platforms. The two are never mixed, because a simulation proves nothing about a real system. ``ignored``
+    holds the ids of the runs to leave out.
 
     Raises:
         LedgerError: the ledger cannot be read.

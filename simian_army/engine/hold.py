@@ -64,7 +64,7 @@ class FaultHolder:
     """Monitors all active faults from one thread that never blocks. All slow work runs in thread pools.
 
     - ``watchdog`` reverts active faults if this process dies.
-    - ``objection`` returns why an active fault is no longer allowed; empty if it still is.
+    - ``objection`` returns the reason why an active fault is no longer allowed, if any.
     - ``health`` returns the health of a target's group.
     - ``groups_health`` returns the health of several groups, given their platform and names.
     - ``pod_sources`` maps each platform to the object that reads its pods.
@@ -126,7 +126,9 @@ class FaultHolder:
     # Before and during an injection
 
     def ready(self, kind: str) -> None:
-        """Ensure that the watchdog is running, if faults of this kind need it. May take seconds.
+        """Ensure that the watchdog is running if this kind of fault needs it.
+
+        This may take several seconds.
 
         Raises:
             Refused: the watchdog is not running.
@@ -161,7 +163,10 @@ class FaultHolder:
 
     @contextmanager
     def revert_if_unknown(self, held: HeldFault) -> Iterator[None]:
-        """Wrap an injection. If it fails and may have changed the target, revert the fault immediately."""
+        """Return a context manager that reverts the fault if a failed injection may have changed the target.
+
+        The revert starts immediately.
+        """
         if held.fault.kind != TEST_POD:
             self.pods.expect(held, self.context.clock.now())
         try:
@@ -228,7 +233,7 @@ class FaultHolder:
     # For commands, recovery and the agent
 
     def open(self, run: str = "") -> list[HeldFault]:
-        """Return the active faults of ``run``, or of all runs by default.
+        """Return the active faults for ``run``, or for all runs if ``run`` is empty.
 
         An irreversible fault, such as an eviction, is included while its workload is still recovering.
         """
@@ -330,7 +335,7 @@ class FaultHolder:
                 logging.getLogger(__name__).exception("active faults could not be checked; retrying in %g s", TICK)
 
     def tick(self) -> None:
-        """Inspect every active fault once, and start any work that is due."""
+        """Make one pass over the active faults, and start any reverts, checks and measurements that are due."""
         now = self.context.clock.monotonic()
         self._watchdog_problem = self.watchdog.problem() if self._open else ""
         self._halts.update(held.fault.target for held in self.open())

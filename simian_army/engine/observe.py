@@ -123,7 +123,7 @@ def is_followed(context: CheckContext, fault: Fault) -> bool:
 
 
 def seconds_to_recover(context: MeasureContext, fault: Fault) -> float:
-    """Return the seconds allowed for recovery from this fault.
+    """Return the time limit for recovering from this fault, in seconds.
 
     This is ``recovery_limit``, plus the time that a slow fault, such as a database failover, needs to take effect.
     """

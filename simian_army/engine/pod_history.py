@@ -69,7 +69,7 @@ class PodHistory(Struct):
         return self.created < since and states[-1:] == [True] and not restarted
 
     def crash(self, since: datetime) -> PodEvent | None:
-        """Return the pod's restarts since the given time as one event; None if there were none."""
+        """Return one event that summarises the pod's restarts at or after ``since``, or None if there were none."""
         restarts = [restart for restart in self.restarts if restart.at >= since]
         if not restarts:
             return None
@@ -150,7 +150,10 @@ class WorkloadHistory(Struct):
             self._count()
 
     def update(self, pod: PodState, *, is_gone: bool = False) -> None:
-        """Apply a change to one pod."""
+        """Record a pod's latest state in the history.
+
+        Set ``is_gone`` if the pod no longer exists.
+        """
         with self.lock:
             self._add(pod, is_gone=is_gone)
             self._count()

@@ -49,7 +49,7 @@ def find_pod_monkeys(context: CheckContext) -> Sequence[PodMonkey]:
 
 
 def pod_of(workload: Target) -> Target:
-    """Return a synthetic pod of the workload, with the labels and owners that guards need to decide eligibility."""
+    """Build a synthetic pod for the workload, with the labels and owners that guards need to check eligibility."""
     labels = workload.facts.get(POD_LABELS)
     kind = workload.group.removeprefix(f"{workload.scope}/").partition("/")[0]
     return replace(

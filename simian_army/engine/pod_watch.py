@@ -151,7 +151,9 @@ class PodWatch(Struct):
             watched.is_injected, watched.is_taken_over = True, watched.is_taken_over or is_new
 
     def due_reads(self, held: HeldFault | None = None) -> list[Callable[[], None]]:
-        """Return a callback for each task that is due: starting a watch on a fault's pods or finding their clients.
+        """Return a callback for each task that is due.
+
+        A task either starts watching the pods that a fault affects, or finds those pods' clients.
 
         To get the tasks for just one fault, pass that fault as ``held``. This method never blocks. The caller must run
         every callback, because each one releases a lock that this method acquired.

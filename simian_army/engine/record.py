@@ -43,8 +43,8 @@ def record_intent(
 ) -> tuple[HeldFault | None, Sequence[Verdict]]:
     """Durably record the fault that is about to be injected, and how to undo it.
 
-    The safety limits are rechecked in the same ledger transaction. Return the fault to inject and an empty sequence.
-    If the fault is now denied, return None and the denials instead.
+    The safety limits are rechecked in the same ledger transaction. Return ``(fault, ())`` if the fault may be injected,
+    or ``(None, denials)`` if it is now denied.
     """
     fault = checked.fault
     if cluster_of(checked.identity):

@@ -133,7 +133,10 @@ def inapplicable(options: FaultOptions, fault: Fault) -> Verdict | None:
 
 
 def combined_denial(denials: Sequence[tuple[str, Verdict]]) -> Verdict:
-    """Combine the denials of several fault kinds into one. ``denials`` pairs each kind's name with its denial."""
+    """Merge the denials for several fault kinds into a single verdict.
+
+    ``denials`` is a list of ``(fault kind, denial)`` pairs.
+    """
     if not denials:
         return _denial("none of this monkey's faults can be injected into this kind of target")
     if len({(denial.guard, denial.reason) for _, denial in denials}) == 1:

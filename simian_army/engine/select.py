@@ -30,7 +30,10 @@ from simian_army.results.stages import Exposure
 from simian_army.scheduler.pacing import GUARD, Pacing
 
 MAX_DENIED = 100
-"""A run gives up after this many denied faults, because each costs several platform reads."""
+"""The number of denied faults after which a run gives up.
+
+The limit exists because checking each fault takes several API requests.
+"""
 
 
 def new_run(context: SelectContext, entry: ConfiguredMonkey, at: datetime, request: int | None = None) -> Run:
@@ -203,7 +206,7 @@ def _select_among_all(entry: ConfiguredMonkey, run: Run, candidates: Candidates,
 def _select_by_group(entry: ConfiguredMonkey, run: Run, candidates: Candidates, rules: RunRules) -> Selection:
     """Decide which groups are due for a fault in this run, and select faults for each of them separately.
 
-    The selected groups are put in random order.
+    The selected groups are shuffled.
     """
     due, exposure, pacing = rules
     turn, rng = pacing.turn(run), random_of(run, "how many")

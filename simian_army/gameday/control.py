@@ -67,10 +67,11 @@ def offers(day: GameDayProgress) -> list[Offer]:
 def give_order(log: GameDayLog, locks: DayLocks, day_id: str, request: OrderRequest) -> Order:
     """Validate a command and record it in the ledger. The process running the game day acts on it within a second.
 
-    Any command other than pause or stop is refused if the game day's state has changed since the sender last saw it.
+    Any command other than ``pause`` or ``stop`` is refused if the game day's state has changed since the sender last
+    saw it.
 
     Raises:
-        Refused: nothing was recorded; the message gives the reason.
+        Refused: the game day cannot accept the command, so it was not recorded. The message gives the reason.
         LedgerError: the ledger is unavailable.
     """
     day, order = log.read(day_id), request.order

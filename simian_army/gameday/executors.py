@@ -1,6 +1,6 @@
 """Inject a game day's faults, either in this process or through the running agent.
 
-The methods of ``LocalExecutor`` and ``AgentExecutor`` are documented on ``StepExecutor``, in running_steps.py.
+The methods of ``LocalExecutor`` and ``AgentExecutor`` are documented on ``StepExecutor``, in ``running_steps.py``.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ class Follower(Struct):
     _read: int = 0
 
     def news(self) -> Iterator[AuditEvent]:
-        """Yield the new events of the game day and its runs, in ledger order.
+        """Yield any new events from the game day and its runs, in ledger order.
 
         Raises:
             LedgerError: the ledger cannot be read; no events are lost, because the next call yields them.
@@ -57,7 +57,7 @@ class Follower(Struct):
         """Return the data for the game day's countdown display, as ``(wait, long_text, short_text)``.
 
         ``wait`` is what the game day is waiting for, such as the end of a pause. It is None if the game day is not
-        waiting, or is waiting for a user. The texts are a long and a short description of what happens next.
+        waiting, or is waiting for a user. ``long_text`` and ``short_text`` both describe what happens next.
         """
         day = self.day
         if day.wait and day.next_step:

@@ -160,7 +160,8 @@ def _only_leader(
 
     Raises:
         AlreadyLed: another process is running the game day.
-        UsageError: it is unknown whether another process is running the game day.
+        UsageError: another process may be starting or running the game day, or --restart or --from was given while the
+            game day is still running.
     """
     clock = log.event_factory.clock
     name = f"day-{sha256(plan.digest.encode()).hexdigest()[:16]}" + (f"-{secrets.token_hex(4)}" if log.dry_run else "")

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from simian_army.gameday.progress import GameDayProgress
 
 RENEW_EVERY, LOCK_LASTS = 2.0, 30.0
-"""The renewal interval and expiry time of a PostgreSQL lock, in seconds."""
+"""The renewal interval and time to live for a PostgreSQL lock, in seconds."""
 
 
 class DayLocks(Value):

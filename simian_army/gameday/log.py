@@ -270,7 +270,7 @@ class GameDayLog(Value):
             _check_leader(day, self.led_since)
 
     def cancel_pending(self, runs: Sequence[str], why: str) -> None:
-        """Deny any faults of these runs that are still waiting for approval."""
+        """Deny any faults in these runs that are still awaiting approval."""
         for run in runs:
             for pending in still_pending(self.ledger, list(self.ledger.query(run=run, phase=Phase.PENDING))):
                 data = CheckedData(fault=pending.fault.kind, reason=f"the game day: {why}", verdicts=[])

@@ -44,7 +44,8 @@ FOR_TIME, FOR_PERSON, FOR_RESUME = "pause", "person", "halt"
 class Waiting(Value):
     """Why a game day is waiting before its next step. ``why`` is a message, such as ``halted by ann: incident 7``.
 
-    For a timed pause, ``until`` is when the pause ends. Any other wait times out at ``until``, which ends the game day.
+    For a timed pause, ``until`` is when the pause ends. For any other wait, ``until`` is a deadline: if the game day is
+    still waiting then, it ends.
     """
 
     what: str
@@ -104,7 +105,7 @@ class StepProgress(Struct):
 
     @property
     def tries(self) -> list[StepProgress]:
-        """All attempts of the step, in order."""
+        """All attempts to run this step, in order."""
         return sorted([*self.other_tries, self], key=lambda each: each.row)
 
 

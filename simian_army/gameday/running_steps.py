@@ -1,4 +1,4 @@
-"""Start, follow and revert the steps of a game day. `runner.py` decides which steps run, and when."""
+"""Start, monitor and revert a game day's steps. `runner.py` decides which steps run, and when."""
 
 from __future__ import annotations
 
@@ -76,7 +76,10 @@ class StepExecutor(Protocol):
         ...
 
     def revert(self, runs: list[str], why: Reason) -> list[str]:
-        """Revert these runs' faults and wait for the reverts. Return the runs that still have active faults."""
+        """Revert the faults in ``runs``, and wait for the reverts to finish.
+
+        Return the runs that still have active faults.
+        """
         ...
 
 
@@ -188,7 +191,7 @@ class RunningSteps(Struct):
         return self.start(number)
 
     def wait_for_end(self, number: int, halt: str = "") -> Ending | None:
-        """Wait until all of a step's faults have ended, and compare the result with the expected one.
+        """Wait for all of a step's faults to end, then check whether the step had the expected outcome.
 
         Pass ``halt`` if the faults were reverted because of a halt (emergency stop).
         """
@@ -277,7 +280,10 @@ class RunningSteps(Struct):
         return next(((found.state, found.reason) for found in results), None)
 
     def conclude(self, number: int) -> Conclusion:
-        """Finish measuring the steady state of step ``number`` (``DAY`` for the whole game day). Return the result."""
+        """Finish measuring the steady state for step ``number``, and return the result.
+
+        Pass ``DAY`` as ``number`` to finish the measurement that covers the whole game day.
+        """
         with suppress(SimianError):  # the last revert may not have been read yet
             self.refresh()
         monitor = self.monitors.pop(number)

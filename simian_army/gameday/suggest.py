@@ -65,7 +65,9 @@ unless that denial is temporary or comes from the budget guard.
 """
 
 DRAINS = ("pod-evict", "node-drain", "zone-outage")
-"""These faults are suggested even if the quorum guard would deny them, to show that the guard protects the workload.
+"""The faults to suggest even if the quorum guard would deny them.
+
+The denial demonstrates that the guard protects the workload.
 
 Any other fault that this guard would deny is suggested only if the game day would otherwise have fewer than
 ``FEWEST_STEPS`` steps.
@@ -297,8 +299,8 @@ def _by_monkey(suggested: SuggestedStep, answer: MonkeyAnswer | None) -> Suggest
 def _with_pauses(steps: Sequence[SuggestedStep], cooldown: object) -> tuple[list[SuggestedStep], str]:
     """Insert a cooldown pause between steps that inject faults. Return the steps and a note for the user.
 
-    If the cooldown is too long to wait for, the steps after the first fault get ``expect: any`` instead, so that a
-    denial does not fail them.
+    If the cooldown is too long for a pause, set ``expect: any`` on all but the first of those steps instead, so that
+    they do not fail when their faults are denied.
     """
     if not cooldown:
         return list(steps), ""

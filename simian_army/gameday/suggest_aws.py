@@ -49,7 +49,10 @@ def find_called(platform: Platform, name: str) -> list[Target]:
 
 
 def possible_steps(called: Sequence[Target]) -> list[SuggestedStep]:
-    """Return a step for each kind of fault that can be injected into these AWS resources, least disruptive first."""
+    """Suggest one game day step for each fault kind that applies to the AWS resources in ``called``.
+
+    The least disruptive steps come first.
+    """
     by_fault: dict[str, SuggestedStep] = {}
     for target in called:
         for step, reason in _steps(target):

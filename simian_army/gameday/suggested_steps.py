@@ -133,7 +133,7 @@ def _held(name: str, fault: str, target: str, **params: object) -> Step:
 
 
 def by_urgency(steps: Sequence[SuggestedStep], faults: Sequence[PastFault]) -> list[SuggestedStep]:
-    """Sort the steps by the last result of their fault: failed first, then never tested, then the rest."""
+    """Sort the steps by each fault's latest result: failed first, then untested, then the rest."""
     latest = latest_outcomes(faults)
 
     def key(suggested: SuggestedStep) -> tuple[int, int]:
@@ -219,7 +219,7 @@ def _comment(text: str, indent: str = "", more: str = "") -> list[str]:
 
 
 def _duration(length: timedelta) -> str:
-    """Format a duration in the largest exact unit, such as ``90s``, ``5m`` or ``1h``."""
+    """Format a duration in the largest unit that gives a whole number, such as ``90s``, ``5m`` or ``1h``."""
     seconds = int(length.total_seconds())
     unit, size = next((unit, size) for unit, size in (("h", 3600), ("m", 60), ("s", 1)) if seconds % size == 0)
     return f"{seconds // size}{unit}"

@@ -21,7 +21,10 @@ DEFAULT_PATIENCE = timedelta(hours=1)
 
 
 class Waiter(Struct):
-    """Handles the pauses between game day steps. ``patience`` is the timeout for a person's response."""
+    """Handles the pauses between game day steps.
+
+    ``patience`` is how long to wait for a user to confirm the next step or lift a halt.
+    """
 
     steps: RunningSteps
     patience: timedelta

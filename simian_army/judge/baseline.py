@@ -85,6 +85,9 @@ def baseline(metric: Metric, affected: Series, unaffected: Series, rules: Rules,
 
 
 def median(values: Sequence[float]) -> float:
-    """Return the median without using ``statistics``, which takes longer to import than the rest of the judge."""
+    """Return the median of the values.
+
+    This function avoids the ``statistics`` module, which takes longer to import than the rest of the ``judge`` package.
+    """
     ordered = sorted(values)
     return (ordered[len(ordered) // 2] + ordered[~(len(ordered) // 2)]) / 2

@@ -64,7 +64,7 @@ def conclude_metric(
 ) -> MetricConclusion:
     """Judge a metric on all its samples, averaged in blocks of ``length`` samples.
 
-    If ``length`` is None, the block length is estimated.
+    If ``length`` is None, the block length is estimated from the samples' autocorrelation.
     """
     differences = [difference(metric, a, u) for a, u in zip(affected, unaffected, strict=True)]
     present = sum(value is not None for value in differences)

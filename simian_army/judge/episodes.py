@@ -53,7 +53,7 @@ An episode is too short for its autocorrelation to be measured, so this value as
 """
 
 CANDIDATES = 100
-"""The approximate number of independent time ranges checked for a regression in two hours of samples.
+"""The approximate number of independent time ranges that we test for a regression, given two hours of data.
 
 The more ranges we search for a regression, the more likely we are to get a false positive. To compensate, we divide the
 significance level by this number (Bonferroni correction).

@@ -78,7 +78,7 @@ class RunningTest:
         self._affected = self._unaffected = 0.0
 
     def add(self, affected: float | None, unaffected: float | None) -> None:
-        """Add a pair of measurements.
+        """Add a measurement (``affected``) and the reference value to compare it with (``unaffected``).
 
         Each batch of ``length`` consecutive pairs is averaged into one independent sample.
         """

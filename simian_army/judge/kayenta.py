@@ -23,7 +23,7 @@ Label: TypeAlias = Literal["Pass", "High", "Low", "Nodata", "NodataFailMetric"]
 
 
 class Options(Value):
-    """The settings of a metric, with the same names and defaults as in Kayenta's canary configuration.
+    """Per-metric settings, with the same names and defaults as in Kayenta's canary configuration.
 
     ``effect`` selects how the effect size is measured: ``meanRatio`` is the ratio of the means, and ``cles`` is the
     probability that an experiment value exceeds a control value. The metric fails only if the effect size reaches

@@ -67,7 +67,7 @@ class KeptAnswers(Value):
 
         Raises:
             UsageError: the release is not in the history.
-            LedgerError: the history cannot be used.
+            LedgerError: the release history cannot be read or updated.
         """
         store = self._store(releases, namespace)
         history = store.read()

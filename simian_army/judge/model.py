@@ -1,4 +1,4 @@
-"""The judge's inputs and results.
+"""The input and result types for the judge, the component that compares metrics.
 
 Everything here is plain data: ``msgspec.to_builtins`` turns a ``Judgement`` into the ``judge`` field of a run's
 ``Conclusion``.
@@ -170,7 +170,7 @@ class Judgement(Value):
 
     - ``start``: the Unix time of each metric's first measurement. Measurements cover the time before, during and after
       the fault.
-    - ``every``: the seconds between measurements.
+    - ``every``: the interval between measurements, in seconds.
     - ``threshold``: the statistical evidence of a regression (an E-value) at which a metric with ``role: guard`` stops
       the fault.
     - ``omitted``: the number of metrics left out of ``metrics`` because they passed or were not among the worst.

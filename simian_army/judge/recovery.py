@@ -50,7 +50,7 @@ class MetricRecovery:
         self._latest: deque[tuple[int, bool]] = deque(maxlen=AMONG)
 
     def add(self, affected: float | None, unaffected: float | None) -> None:
-        """Add a sample from after the fault, and update ``recovered``."""
+        """Add a sample taken after the fault ended, and set ``recovered`` once the metric is back to normal."""
         self.samples += 1
         is_worse = self._is_worse(affected, unaffected)
         if is_worse is None:

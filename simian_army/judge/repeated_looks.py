@@ -31,12 +31,12 @@ FALSE_FAILS = 0.005
 """The acceptable false-positive rate: the chance of failing a release whose metrics are all within their thresholds."""
 
 FALSE_PASSES = 0.05
-"""The accepted risk of missing a large regression. "Large" means at least ``RULED_OUT * threshold``."""
+"""The acceptable risk of missing a large regression: one of at least ``RULED_OUT`` times the threshold."""
 
 RULED_OUT = 3.0
-"""A metric passes once we are confident that any regression is less than three times the allowed amount.
+"""The regression size that must be ruled out for a metric to pass, as a multiple of its threshold.
 
-With a factor of 1, reaching that confidence would take hours of data.
+With a value of 1, ruling out such a regression would take hours of data.
 """
 
 EFFECTS = (1.0, 4.0)
@@ -48,8 +48,8 @@ MOST_ALIKE = 0.8
 LATEST = 3
 """The number of recent samples to check for a regression that has just started.
 
-A metric that would otherwise pass is inconclusive if, on average, these samples are worse by more than ``RULED_OUT``
-times the allowed amount.
+A metric that would otherwise pass is inconclusive if the average regression in these samples exceeds ``RULED_OUT``
+times the metric's threshold.
 """
 
 
@@ -125,7 +125,10 @@ def _decide_overall(
 
 
 def _past_limit(metric: Metric, new: Series) -> float | None:
-    """Find the first two consecutive samples beyond the metric's hard limit; return the second value, or None."""
+    """Check whether two consecutive samples violate the metric's hard limit.
+
+    If so, return the later sample from the earliest such pair. Otherwise, return None.
+    """
     if (limit := metric.limit) is None:
         return None
     is_past = operator.gt if metric.worse == "higher" else operator.lt

@@ -108,7 +108,7 @@ def add_to_history(compared: Compared, store: HistoryStore, naming: Naming, now:
 
     Raises:
         UsageError: the requested baseline release (``naming.good``) is unknown. Nothing is stored in that case.
-        SimianError: the store cannot be used.
+        SimianError: the history cannot be read or written.
     """
     measured, history = compared.measured, store.read()
     digest = hashlib.sha256(json.dumps(_groups(measured)).encode()).hexdigest()[:16]

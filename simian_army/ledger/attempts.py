@@ -18,7 +18,10 @@ from simian_army.ledger.fault_tables import FaultKey, read_open_faults, stopped_
 from simian_army.ledger.rows import from_row, read_attempt_data, to_phase, to_timestamp
 
 MOST_KEPT = 5_000
-"""The soft limit on cached faults. Older ones may be evicted once it is exceeded. Each takes about 0.5 kB."""
+"""The soft limit on the number of cached faults.
+
+Above this limit, older entries may be evicted. Each entry uses about 0.5 kB of memory.
+"""
 
 _PAGE = 500  # rows per batch
 
@@ -152,7 +155,7 @@ class FaultHistory(Struct):
 
 
 def _find_stuck_since(connection: Connection) -> Mapping[FaultKey, datetime]:
-    """Return the time of the first STUCK event of each active fault that has one."""
+    """Return the time of the first STUCK event for each active fault that has one."""
     rows = connection.rows(_STUCK_SINCE)
     return {(row["run"], row["target"]): datetime.fromisoformat(row["since"]) for row in rows}
 

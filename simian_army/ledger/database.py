@@ -178,7 +178,10 @@ class Database(ABC):
 
     @contextmanager
     def _explain_errors(self) -> Iterator[None]:
-        """Convert driver errors to a LedgerError that names the ledger and suggests a fix, with secrets redacted."""
+        """Convert driver errors to a ``LedgerError`` that names the ledger and suggests a fix.
+
+        Secrets are redacted from the message.
+        """
         try:
             yield
         except self._driver.Error as error:

@@ -169,7 +169,9 @@ def find_unjudged(connection: Connection) -> list[tuple[AuditEvent, AuditEvent |
 
 
 def find_last_bad_outcome(connection: Connection, entry: str) -> int:
-    """Return the ledger row of the last failure of the monkey named ``entry``, or 0 if there was none.
+    """Return the ledger row number for a monkey's last failure, or 0 if it has never failed.
+
+    ``entry`` is the monkey's name.
 
     If `simian analyse` has removed that failure from the outcomes table, its row is no longer known. In that case,
     return the row of the analysis instead, which always comes later.

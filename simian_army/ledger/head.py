@@ -33,7 +33,7 @@ class Head(Value):
 class HeadFile:
     """This machine's record of the ledger's newest row, signed with the fleet key.
 
-    The recorded row number only moves forward. If the recorded hash no longer matches the ledger, updates stop, so that
+    The recorded row number never decreases. If the recorded hash no longer matches the ledger, updates stop, so that
     the file remains as evidence of the mismatch.
     """
 

@@ -69,8 +69,8 @@ VALUES (:seq, :at, :run, :phase, :actor, :entry, :target, :name, :scope, :leashe
 class SqlLedger(Struct):
     """A ledger in SQLite or PostgreSQL. ``listeners`` are called with each event after it is stored.
 
-    If the database does not respond, a call raises LedgerError, and the next call tries again. On PostgreSQL every call
-    but ``query`` and ``verify`` returns or fails within five seconds.
+    If the database does not respond, a call raises ``LedgerError``, and the next call tries again. On PostgreSQL, every
+    call except ``query`` and ``verify`` returns or fails within five seconds.
     """
 
     database: Database
@@ -161,7 +161,7 @@ class SqlLedger(Struct):
 
         Raises:
             AlreadyThere: an event's key already exists, or its target has an active fault.
-            LedgerError: nothing was stored.
+            LedgerError: the transaction failed, so none of the events were stored.
         """
         with self.database.write() as connection:
             stored = self._insert(connection, events)
@@ -300,7 +300,7 @@ class SqlLedger(Struct):
     def _read_in(
         self, column: str, ids: Collection[str], conditions: Sequence[str] = (), filters: Mapping[str, object] = {}
     ) -> Sequence[AuditEvent]:
-        """Return the events whose ``column`` holds one of these IDs, in order."""
+        """Return the events whose value in ``column`` is one of ``ids``, ordered by sequence number."""
         wanted, rows = sorted(ids), list[Row]()
         for start in range(0, len(wanted), _PAGE):
             names = {f"id_{number}": each for number, each in enumerate(wanted[start : start + _PAGE])}
@@ -331,7 +331,10 @@ class SqlLedger(Struct):
             return find_last_bad_outcome(connection, entry)
 
     def with_key(self, beginning: str, *, after: int = 0) -> Sequence[AuditEvent]:
-        """Return the events whose key has this prefix, in order, using the key index."""
+        """Return the events whose key starts with ``beginning``, oldest first.
+
+        Only rows numbered higher than ``after`` are included. The query uses the index on the ``key`` column.
+        """
         # "+" stops the databases from scanning all events in order instead
         query = "SELECT * FROM events WHERE key >= :first AND key < :end AND +seq > :after ORDER BY +seq"
         end = beginning[:-1] + chr(ord(beginning[-1]) + 1)
@@ -355,7 +358,7 @@ class SqlLedger(Struct):
             return connection.value("SELECT seq FROM events WHERE leashed = 0 ORDER BY seq LIMIT 1") is not None
 
     def first_seq(self, since: datetime) -> int:
-        """Return the number of the first event at or after this time; 0 if there is none."""
+        """Return the sequence number of the first event at or after ``since``, or 0 if there is none."""
         # "+ 0" makes SQLite search by time instead of reading the events in order
         query = "SELECT min(seq + 0) FROM events WHERE at >= :since"
         with self.database.read() as connection:
@@ -364,8 +367,8 @@ class SqlLedger(Struct):
     def start_of_runs(self, since: datetime) -> int:
         """Return a row number that precedes all events of the runs that were active at or after ``since``.
 
-        Those runs may have started long before ``since``, so the row may be much older. If there are very many events
-        after ``since``, return 0: reading the whole ledger is then faster than searching for the row.
+        Those runs may have started long before ``since``, so the row may be much older. If too many events have been
+        recorded after ``since``, return 0, because reading the whole ledger is then faster than searching for the row.
         """
         first, newest = self.first_seq(since), self.last_seq()
         if not first or newest - first > _SEARCHED_AT_ONCE:

@@ -66,7 +66,7 @@ def _copy_head(old: SqlLedger, new: SqlLedger) -> None:
 
 
 def _check_beginning(old: SqlLedger, new: SqlLedger, connection: Connection) -> None:
-    """Raise UsageError unless the events in ``new`` are a prefix of those in ``old``."""
+    """Raise ``UsageError`` unless the events in ``new`` are a prefix of those in ``old``."""
     newest = connection.row("SELECT seq, hash FROM events ORDER BY seq DESC LIMIT 1")
     if newest and not old.has_row(Head(newest["seq"], newest["hash"])):
         raise UsageError(
@@ -118,7 +118,7 @@ def _insert(connection: Connection, name: str, rows: Sequence[Row]) -> None:
     except UnicodeEncodeError as error:
         numbers = f"{rows[0]['seq']} to {rows[-1]['seq']}"
         raise LedgerError(
-            f"nothing was copied: the old ledger has been modified (rows {numbers} include invalid text)"
+            f"nothing was copied: the old ledger has been modified (found invalid text while copying rows {numbers})"
         ) from error
 
 

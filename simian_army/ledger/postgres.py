@@ -209,7 +209,7 @@ def _connection_type(time_limit: TimeLimit) -> type[psycopg.Connection[Any]]:
 
 
 def _connect(connect: Callable[[], Any], timeout: float) -> Any:
-    """Return a new connection, or raise OperationalError after ``timeout`` seconds."""
+    """Return a new connection, or raise ``OperationalError`` after ``timeout`` seconds."""
     attempt = _ConnectAttempt(connect)
     if timeout > 0:
         attempt.start()

@@ -33,7 +33,8 @@ def to_row(event: AuditEvent) -> Row:
     ``name`` and ``scope`` are copied from the event's data for use in queries.
 
     Raises:
-        LedgerError: the event has a time without a time zone, data that is not JSON, or text that is not valid Unicode.
+        LedgerError: the event has a naive timestamp, data that is not JSON-serializable, or text that is not valid
+            Unicode.
     """
     about = AnyData.of(event)
     row = {
@@ -158,7 +159,7 @@ def has_valid_hash(key: bytes, row: Row) -> bool:
 
 
 def _compute_hash(key: bytes, row: Row) -> str:
-    """Return the HMAC-SHA256 of all columns but ``hash``, in hex."""
+    """Return the hex-encoded HMAC-SHA256 of every column except ``hash``."""
     columns = dict(row)
     columns.pop("hash", None)
     if bytes in map(type, columns.values()):
@@ -180,7 +181,7 @@ def canonical_json(value: object) -> str:
     """Return the canonical JSON for a value: sorted keys, no spaces, ASCII only.
 
     Raises:
-        TypeError: a part of the value has no JSON type.
+        TypeError: the value is not JSON-serializable.
         ValueError: a number is not finite, or the value contains itself.
     """
     return _CANONICAL.encode(value)
@@ -190,7 +191,7 @@ def to_timestamp(moment: datetime) -> str:
     """Format a time as ISO 8601 in UTC with microseconds, so that the strings sort chronologically.
 
     Raises:
-        LedgerError: the time has no zone.
+        LedgerError: ``moment`` is a naive datetime (it has no time zone).
     """
     if moment.tzinfo is None:
         raise LedgerError(f"the time {moment.isoformat()} has no time zone: pass an aware datetime")

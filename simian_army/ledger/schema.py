@@ -75,7 +75,10 @@ OPEN_FAULTS = (
     )""",
     "CREATE UNIQUE INDEX ix_open_faults_target ON open_faults (target)",
 )
-"""The table of active faults: ``seq`` is the row of the INTENDED event, and ``phase`` is the latest phase."""
+"""The SQL that creates the table of active faults.
+
+``seq`` is the sequence number of the fault's INTENDED event, and ``phase`` is the fault's latest phase.
+"""
 
 LINES = (
     """
@@ -115,7 +118,7 @@ def is_up_to_date(connection: Connection) -> bool:
 
 
 def migrate(connection: Connection, label: str) -> None:
-    """Migrate the tables to the latest revision, in the transaction of ``connection``.
+    """Migrate the tables to the latest schema revision, within the connection's current transaction.
 
     Raises:
         LedgerError: a newer version of Simian Army wrote the tables.

@@ -143,7 +143,8 @@ def _keep_private(file: Path) -> None:
 def _use_write_ahead_log(connection: sqlite3.Connection) -> None:
     """Enable the write-ahead log, retrying for up to 10 s.
 
-    The retry loop is needed because SQLite ignores busy_timeout when two processes switch modes at the same time.
+    The retry loop is needed because SQLite ignores ``busy_timeout`` when two processes change the journal mode at the
+    same time.
     """
     for _ in range(_WAL_TRIES):
         try:

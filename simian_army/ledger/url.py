@@ -1,4 +1,7 @@
-"""Parse the URL of a database: ``sqlite:///FILE`` or ``postgresql://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE``."""
+"""Parse a database URL.
+
+The format is ``sqlite:///FILE`` or ``postgresql://USER:PASSWORD@HOST:PORT/DATABASE?OPTION=VALUE``.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +53,7 @@ class DatabaseUrl(Value):
 
 
 def parse_url(url: str) -> DatabaseUrl:
-    """Parse the URL of a database.
+    """Parse a database URL.
 
     Raises:
         LedgerError: the URL is invalid, or its database or driver is not supported. The message does not repeat the

@@ -21,7 +21,8 @@ from simian_army.ledger.rows import FIRST_PREVIOUS, has_valid_hash
 def find_problems(connection: Connection, key: bytes, head_file: HeadFile, after: int = 0) -> list[str]:
     """Verify the ledger, and return one line for each sign of tampering. Rows are streamed to limit memory use.
 
-    If ``after`` is given, rows up to that number are skipped, and the derived tables are not checked.
+    If ``after`` is given, rows up to that number are skipped, and the tables derived from the events (active faults and
+    outcomes) are not checked.
     """
     head, problems = _read_head(head_file)
     last_seq, last_hash, hash_at_head = after, FIRST_PREVIOUS, ""

@@ -1,4 +1,4 @@
-"""Read the ledger every two seconds in a thread, so that metrics and health checks never wait for it."""
+"""Poll the ledger every two seconds in the background, so that metrics and health checks never block on it."""
 
 from __future__ import annotations
 

@@ -52,7 +52,10 @@ def configure(stream: TextIO | None = None, *, as_json: bool | None = None) -> N
 
 
 class _JsonHandler(logging.Handler):
-    """Formats log records from libraries as JSON. It must never raise, or the library's logging call would fail."""
+    """Formats log records from libraries as JSON.
+
+    This handler must never raise an exception, which would propagate to the library that logged the record.
+    """
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
@@ -102,7 +105,10 @@ def denials_text(event: AuditEvent) -> str:
 
 
 def _denials_by_guard(data: SummaryData) -> list[str]:
-    """Summarise a run's denials in one line per guard: how many targets the guard denied, and the first example."""
+    """Summarise a run's denials in one line per guard.
+
+    Each line gives the number of targets that the guard denied, and quotes its first denial as an example.
+    """
     denials = [(verdict.guard, f"{selected.name}: {verdict.reason}") for selected, verdict in data.denials()]
     first = dict(reversed(denials))
     counts = Counter(guard for guard, _ in denials).most_common()

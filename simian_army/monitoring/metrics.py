@@ -1,4 +1,4 @@
-"""The Prometheus metrics of an agent. docs/guides/monitoring.md explains each one."""
+"""The agent's Prometheus metrics, which are documented in ``docs/guides/monitoring.md``."""
 
 from __future__ import annotations
 
@@ -156,7 +156,7 @@ class Metrics:
         self.finding_counts.handle(event)
 
     def count_notice(self, result: str) -> None:
-        """Count a notification by its result: sent, retried, failed or dropped."""
+        """Count a notification by its result: ``sent``, ``retried``, ``failed`` or ``dropped``."""
         self._counters["notices"].labels(result).inc()
 
     def reply(self) -> Reply:

@@ -5,7 +5,7 @@ after a failed run). It also measures how long each fault takes to inject, how l
 revert.
 
 Events update the counts immediately. The counts are also reloaded from the ledger every two seconds, so that they
-include the faults of other processes.
+include faults injected by other processes.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ FaultKey: TypeAlias = tuple[str, str]
 
 
 class FaultLabels(NamedTuple):
-    """The metric labels of a fault: its kind, and the namespace and workload that it affects.
+    """The metric labels for a fault: its kind, and the namespace and workload that it affects.
 
     On AWS, ``namespace`` holds the account and region, and for a node it is empty. ``workload`` is the name of the
     target's group, such as a Deployment or an Auto Scaling group, or the target's own name if it has no group.

@@ -40,7 +40,7 @@ This covers simple character classes (``[a-z]``), repeat counts (``x{5}``), simp
 """
 
 _UNSAFE_PATTERN = r"[\[\]{}\\]|\(\?|^[*+?]"
-"""Matches regex syntax that could change the meaning of a placeholder's value, such as a flag or a quantifier.
+"""Matches syntax in a PromQL regex, such as a flag or quantifier, that could alter what placeholders match.
 
 This pattern also matches harmless syntax such as ``[a-z]``. Before searching with it, use ``_SELF_CONTAINED`` to
 replace the harmless syntax with plain text.

@@ -1,1 +1,4 @@
-"""Revert the faults that a crash left behind, using the ledger, the watchdog's records and the marks on targets."""
+"""Revert the faults that a crash left behind.
+
+Recovery uses the ledger, the watchdog's records and the fault records (marks) stored on the targets.
+"""

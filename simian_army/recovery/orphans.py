@@ -78,7 +78,8 @@ class FaultHistory(Value):
 class Orphans(Value):
     """Handles orphans: leftover faults that the ledger does not list as active.
 
-    It looks up each fault's history in the ledger, and passes orphans to the ``FaultHolder`` for an immediate revert.
+    This class looks up each fault's history in the ledger, and passes orphans to the ``FaultHolder`` for an immediate
+    revert.
     """
 
     context: EngineContext

@@ -101,8 +101,8 @@ class LedgerlessRevert(Value):
         """Find active faults without using the ledger.
 
         The watchdog's records are the preferred source. Any other faults are found by their marks, such as annotations
-        or tags on the target. A mark that expired more than a day ago produces only a warning in
-        ``FoundFaults.doubts``.
+        or tags on the target. If a mark expired more than a day ago, its fault is left out, and a warning is added to
+        ``FoundFaults.doubts`` instead.
 
         If ``run`` is given, return only that run's faults, however old their marks are.
         """

@@ -95,7 +95,10 @@ def axis_of(faults: Sequence[InjectedFault], probes: Sequence[MeasuredProbe]) ->
 
 
 def axis_around(faults: Sequence[InjectedFault], moments: Iterable[float]) -> Axis:
-    """Return a time axis that covers the faults, their planned ends and ``moments``, with a margin at both ends."""
+    """Return a time axis that spans the faults, their planned end times and the timestamps in ``moments``.
+
+    A small margin is added on each side.
+    """
     known = [*moments, *(moment for fault in faults for moment in _span(fault))]
     known += [event.at.timestamp() for fault in faults for event in fault.pods]
     start, latest = min(known), max(known)

@@ -26,7 +26,10 @@ from simian_army.report.templating import render
 from simian_army.report.words import STATUS_WORDS, period_text
 
 DRAWN = 50
-"""The maximum number of metrics to chart. The worst metrics that have data are chosen."""
+"""The maximum number of metrics to chart.
+
+Metrics with the worst results take priority, and those without data are skipped.
+"""
 
 MOST_POINTS = 100
 """The maximum number of points per line in a chart.

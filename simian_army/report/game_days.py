@@ -137,7 +137,7 @@ def _which_try(day: GameDayProgress, progress: StepProgress) -> str:
 
 
 def _set_aside(found: Section) -> Section:
-    """Adjust the report section of a game day step that was skipped, or of an attempt that was later repeated.
+    """Adjust the report section for a skipped game day step, or for an attempt that was later repeated.
 
     Mark inconclusive checks as skipped, so that they do not count towards the result. Also remove the section's advice.
     """

@@ -22,11 +22,14 @@ from simian_army.report.words import (
 )
 
 TAGS: dict[Status, str] = {"failed": "failure", "inconclusive": "error", "skipped": "skipped"}
-"""The child element of a test case for each status. A passed case has none."""
+"""Maps each status to the XML tag that reports it inside a JUnit ``<testcase>``.
+
+A passing test case needs no such tag.
+"""
 
 
 def write_report(report: Report) -> str:
-    """Render the report of a run or a game day as JUnit XML."""
+    """Render the report for a run or a game day as JUnit XML."""
     suites = [
         _suite(
             number,

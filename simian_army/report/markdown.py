@@ -51,7 +51,7 @@ MENTION = re.compile(r"(?<!\w)@(?=\w)")
 
 
 def write_report(report: Report) -> str:
-    """Render the report of a run or a game day as Markdown."""
+    """Render the report for a run or a game day as Markdown."""
     return _join(
         [
             f"# {text(report.title)}",
@@ -74,7 +74,7 @@ def write_report(report: Report) -> str:
 
 
 def write_period(report: PeriodReport) -> str:
-    """Render a ``PeriodReport`` as Markdown, including a table of workloads and the causes and fixes of failures."""
+    """Render a ``PeriodReport`` as Markdown, including a workload table and each failure's causes and fixes."""
     rows = ((w.name, w.result, w.tests, w.clean, w.bad, w.inconclusive, w.latest.date()) for w in report.workloads)
     heads = ("target", "last result", "tests", "passed", "failed", "inconclusive", "last test")
     return _join(

@@ -242,7 +242,7 @@ class LedgerRows(Value):
     """The range of ledger rows that a report is based on, so that the report can be audited.
 
     ``hash`` is the hash of the last row. The ledger is a hash chain, so this hash also depends on all earlier rows.
-    ``verified`` describes the result of verifying the chain, and is empty if it was not verified.
+    ``verified`` describes the result of verifying the chain, and is empty if the chain was not verified.
     """
 
     first: int
@@ -252,7 +252,10 @@ class LedgerRows(Value):
 
 
 class Report(Value):
-    """The report of a run or a game day. ``about`` identifies its subject, such as ``run ab12 of monkey pods``."""
+    """The report for a run or a game day.
+
+    ``about`` identifies the report's subject, such as ``run ab12 of monkey pods``.
+    """
 
     id: str
     about: str

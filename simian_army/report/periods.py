@@ -218,7 +218,7 @@ def _summary(workloads: Sequence[Workload]) -> str:
 def _always_denied(ledger: SqlLedger, since: datetime, tested: Container[str]) -> str:
     """Return a sentence that names the workloads for which guards denied every fault; empty if there are none.
 
-    Denials from early versions are ignored, because they do not record the workload.
+    Denials recorded by older versions of Simian Army are ignored, because they do not name the workload.
     """
     names = dict.fromkeys(
         target.group or target.name
@@ -238,7 +238,10 @@ def _unreadable(ledger: SqlLedger, since: datetime) -> str:
 
 
 def _follow_ups(open_remedies: Sequence[Cause], came_back: Sequence[Recurrence]) -> str:
-    """Report how many problems have recurred and how many fixes are outstanding; empty if both counts are 0."""
+    """Return a summary of how many problems have recurred and how many fixes are outstanding.
+
+    Return an empty string if there are none.
+    """
     same = Counter(each.same for each in came_back)
     counts = {
         "Recurring causes": same["cause"],

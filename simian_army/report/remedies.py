@@ -52,7 +52,7 @@ def is_follow_up(event: AuditEvent) -> bool:
 def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
     """Return the failure causes that users recorded for a run, given the run's events in chronological order.
 
-    Causes are numbered from 1, and the numbering continues if the run is analysed again. A cause that is
+    Causes are numbered from 1, and causes from a later analysis of the same run continue the sequence. A cause that is
     entered again while its remedy (planned fix) is still open is listed only once.
     """
     causes: list[Cause] = []

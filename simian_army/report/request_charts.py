@@ -14,7 +14,7 @@ from simian_army.results.requests import RequestSecond
 def seconds_of(probe: MeasuredProbe) -> list[RequestSecond]:
     """Return the probe's per-second request statistics in chronological order.
 
-    A second appears twice in the list if its requests were split between two samples.
+    If one second's requests were split between two samples, the list has two entries for that second.
     """
     return sorted((second for item in probe.measured for second in item.requests), key=lambda second: second.at)
 

@@ -153,8 +153,9 @@ def location_in(events: Iterable[AuditEvent]) -> Location | None:
 def with_result(checks: Sequence[CheckResult], result: Result, name: str) -> tuple[CheckResult, ...]:
     """Make a report's checks agree with its overall result, because CI systems look only at the individual checks.
 
-    Checks that are worse than the overall result did not count towards it, so they are marked as skipped. If the checks
-    still disagree with the result, an extra check called ``name`` is inserted at the front to report that result.
+    If a check's status is worse than the overall result, the check did not count towards that result, so it is marked
+    as skipped. If the checks still disagree with the result, an extra check called ``name`` is inserted at the front to
+    report that result.
     """
     status = STATUS_OF_WORD[result.word]
     rank = WORST_FIRST.index

@@ -53,7 +53,10 @@ LEGEND = {
 """Maps the CSS class of each shape in a chart to its label in the legend."""
 
 SHOWN = 3
-"""The maximum number of faults and of metrics to show in a run's charts. The report's tables list all of them."""
+"""The maximum number of faults to describe, and the maximum number of metrics to plot, in a run's charts.
+
+The report's tables list every fault, and any notable metrics that are not plotted.
+"""
 
 
 class Line(Value):

@@ -59,7 +59,7 @@ class Cell(Value):
 
 
 class Weakness(Value):
-    """A weakness revealed by a resilience test or a fault, and not resolved by any later run.
+    """A weakness that a resilience test or a fault revealed, and that no later run has shown to be fixed.
 
     The weakness stays open even if the result that revealed it is outdated.
     """
@@ -107,7 +107,7 @@ class WorkloadCoverage(Value):
 
 
 class Coverage(Value):
-    """The coverage table of a fleet, with opted-in workloads first.
+    """A fleet's coverage table, with opted-in workloads listed first.
 
     ``gaps`` lists the namespaces, regions or servers that could not be read.
     """
@@ -234,7 +234,10 @@ def _outdated_because(test: str, result: PastResult, workload: Target, now: date
 
 
 def _changed_since(test: str, tested: Subject, workload: Target) -> str:
-    """Describe how the workload has changed since it was tested; empty if it is unchanged, or if that is unknown."""
+    """Describe how the workload has changed since it was tested.
+
+    Return an empty string if the workload is unchanged, or if there is not enough information to tell.
+    """
     before, current = tested.revision, workload.facts.get(REVISION)
     # A revision number cannot be compared with a pod-template-hash, so a mixed pair falls back to the images.
     if before and current and _is_number(before) == _is_number(current) and test not in ROLLOUT_FAULTS:

@@ -87,9 +87,9 @@ def gaps_text(gaps: Sequence[str]) -> str:
 
 
 def without_reasons(found: Result, run: RunRecord) -> Result:
-    """Shorten a run's result by replacing the reasons why faults were denied with "for the reasons above".
+    """Return the run's result with the denial details replaced by the phrase "for the reasons above".
 
-    Use this if those reasons have already been printed.
+    Use this if the details have already been printed.
     """
     if found.state == REFUSED and was_refused(run):
         return with_gaps(replace(found, reason="No fault was injected, for the reasons above."), run)

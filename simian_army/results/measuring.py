@@ -142,7 +142,10 @@ class SteadyStateRecord(Struct):
     _last_save: float | None = None
 
     def add_baseline(self, targets: Sequence[Target] = ()) -> Reason:
-        """Measure the baseline before the first fault. Return a reason not to inject the fault, or ``NO_REASON``."""
+        """Measure the baseline before the first fault.
+
+        If the fault must not be injected, return the reason. Otherwise, return ``NO_REASON``.
+        """
         problem = self.add_sample("before", targets)
         if problem or not isinstance(self.measure, SendsRequests):
             return problem

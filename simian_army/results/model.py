@@ -29,7 +29,7 @@ Although the value is ``failed``, such a run or step is reported as inconclusive
 """
 
 INTERRUPTED = 130
-"""The exit code of a stopped game day. By shell convention, 130 means interrupted by Ctrl-C."""
+"""The exit code for a stopped game day, following the shell convention for Ctrl-C."""
 
 
 class Result(Value):

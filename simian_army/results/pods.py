@@ -1,4 +1,4 @@
-"""Describe what happened to pods during the faults of a run."""
+"""Describe what happened to pods during a run's faults."""
 
 from __future__ import annotations
 

@@ -95,8 +95,8 @@ def check_ready(  # noqa: PLR0913 - the options are keyword-only
 ) -> Readiness:
     """Return whether a workload, or a whole namespace, may be released. This is read-only and never raises.
 
-    If the name matches several workloads, all of them are checked. To catch typos, a workload that is not in the ledger
-    counts as ready only if ``allow_new`` is true. If ``cluster`` (a uid) is given, faults in other clusters are
+    If the name matches several workloads, all of them are checked. A name that is not in the ledger may be a typo, so
+    it counts as ready only if ``allow_new`` is true. If ``cluster`` (a uid) is given, faults in other clusters are
     ignored.
     """
     name = one_line(name, LONGEST_NAME)

@@ -58,7 +58,7 @@ UNDONE = "another user or controller undid the fault"
 
 
 class FaultRecord(Struct):
-    """One fault of a run, with the events that determine its result.
+    """A single fault in a run, together with the events that determine its result.
 
     - ``group``: the target's workload, if any. ``effect``: the latest observation of the fault's effect.
     - ``end``: the event that ended the fault. ``stuck``: the first event that reports the fault as stuck.
@@ -91,7 +91,7 @@ class FaultRecord(Struct):
     def is_held(self) -> bool:
         """True if the fault has a duration and must be reverted.
 
-        Other faults, such as an eviction, leave nothing to undo.
+        Momentary faults, such as an eviction, leave nothing to undo.
         """
         return self.hold > 0
 
@@ -228,7 +228,10 @@ class RunRecord(Struct):
 
     @property
     def test_reports(self) -> list[ResilienceReport]:
-        """The reports of the run's resilience tests; in a dry run, the tests that would run."""
+        """The run's resilience test reports.
+
+        In a dry run, the reports describe the tests that would have run.
+        """
         return [*self.planned_tests, *(fault.report for fault in self.injected if fault.report)]
 
     @property
@@ -319,7 +322,10 @@ def read_record(events: Iterable[AuditEvent], *, all_injected: bool = False) -> 
 
 
 def detail_of(event: AuditEvent | None) -> str:
-    """Return an event's ``detail`` text, falling back to its reason; empty if ``event`` is None."""
+    """Return an event's ``detail`` text, falling back to its reason.
+
+    Return an empty string if ``event`` is None.
+    """
     data = AnyData.of(event) if event else AnyData()
     return data.detail or data.why or data.reason
 

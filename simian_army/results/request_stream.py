@@ -31,7 +31,8 @@ The rest of this module calls this the "high rate".
 FAILURES, WINDOW = 3, 2.0
 """The steady state is violated once ``FAILURES`` requests fail within ``WINDOW`` seconds.
 
-This applies to probes that send requests at a high rate, for which a single failure is tolerated.
+This rule applies only while a probe is sending requests at a high rate. Otherwise, a single failed request violates the
+steady state.
 """
 
 TOO_MANY_REQUESTS = 429

@@ -62,10 +62,10 @@ class OpenWeakness(Value):
 
 
 class WorkloadTests(Struct):
-    """The resilience test results of one workload.
+    """The resilience test results for one workload.
 
     - ``latest``: each test's most recent conclusive result, keyed by test title. For a test that has never passed or
-      failed, it holds the most recent attempt.
+      failed, the value is the most recent attempt.
     - ``weaknesses``: the weaknesses that the tests found, including exempt ones, keyed by test title and weakness id.
     - ``last_run``, ``last_revision``: the time and the workload revision of the last test, whatever its result.
     """

@@ -156,7 +156,8 @@ class RunMeasurements(Struct):
     def _add_traffic(self, record: SteadyStateRecord, target: Target, others: Sequence[Target]) -> Reason:
         """Start sending requests to the workloads that a fault affects.
 
-        If an earlier fault has already broken one of these workloads, return the reason not to inject this fault.
+        If an earlier fault has already broken one of these workloads, return a ``Reason`` that explains why this fault
+        must not be injected. Otherwise, return ``NO_REASON``.
         """
         found = list(self.context.find_traffic([target, *others]))
         gaps = [each for each in found if isinstance(each, Reason)]
@@ -182,8 +183,9 @@ class RunMeasurements(Struct):
     def resume(self, run: Run) -> Reason:
         """Resume measuring a run that an earlier process started. Call this before taking over the run's faults.
 
-        Does nothing if the ledger has no measurements for the run. A metric comparison cannot be resumed, so if the run
-        had one, return a reason to end its faults immediately. Otherwise, return an empty reason.
+        Does nothing if the ledger has no measurements for the run. If the run was comparing metrics, return a
+        ``Reason`` to end its faults immediately, because a comparison cannot be resumed. Otherwise, return
+        ``NO_REASON``.
 
         Raises:
             LedgerError: the ledger cannot be read.

@@ -36,7 +36,7 @@ class Wait(Value):
     at_most: bool = False
 
     def text(self, zone: tzinfo) -> str:
-        """Describe the wait, for example ``held until 14:00:00 CET``."""
+        """Describe what the command or run is waiting for, and until when, for example ``held until 14:00:00 CET``."""
         if self.until is None:
             return self.what
         until = f"until {self.until.astimezone(zone):%H:%M:%S %Z}"

@@ -1,4 +1,4 @@
-"""Decide the result of one run. Commands, reports, metrics and notifications all take the result from here."""
+"""Determine a run's result. Commands, reports, metrics and notifications all get the result from this module."""
 
 from __future__ import annotations
 

@@ -2,9 +2,9 @@
 
 A monkey moves up one stage after enough consecutive passing runs, and down one stage after a failure.
 
-The current stage is computed from past runs in the ledger, but only a few of them are needed. A long enough streak of
-passes always takes a monkey to the last stage, whatever came before. The initial load therefore reads only the runs
-around the latest failure, and new runs are then read incrementally.
+The current stage is computed from past runs in the ledger, but the full history is not needed, because enough
+consecutive passes always bring a monkey to the last stage. We therefore start by loading only the runs around the
+latest failure, and then read new runs as they are recorded.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class RunOutcome(NamedTuple):
     """The outcome of a run, used to decide whether to raise the monkey's target limit.
 
     - ``clean``: true if every fault was reverted and every workload recovered in time.
-    - ``seq``: the number of the ledger row at which the outcome became known.
+    - ``seq``: the sequence number of the ledger event that determined the outcome.
     """
 
     run: str
@@ -218,8 +218,8 @@ class DecidingRuns(Struct):
     """Loads the past runs that determine a monkey's ramp-up stage.
 
     A monkey may select more targets after successful runs, and fewer after a failure. To avoid reading the whole
-    ledger, this class starts at the last failure and reads more of the surrounding runs until it has enough to
-    determine the stage.
+    ledger, this class starts at the last failure and widens its search until it has read enough runs to determine the
+    stage.
     """
 
     ledger: Ledger

@@ -81,7 +81,7 @@ class ReleaseWait(Value):
 
     @property
     def command(self) -> str:
-        """The command that unblocks the release, or ``simian status`` if the user can only wait."""
+        """The suggested command for unblocking the release, or ``simian status`` if the user just has to wait."""
         return simian(NEXT_STEPS[self.state][1], self.run)
 
     def as_json(self) -> dict[str, Any]:

@@ -134,7 +134,10 @@ class _Side(asyncio.BufferedProtocol):
         self.other.transport.resume_reading()
 
     def eof_received(self) -> bool:
-        """Pass the EOF to the other side. Return whether this connection stays open for the other direction."""
+        """Forward the EOF to the other side, and return whether to keep this connection open.
+
+        The connection stays open if the other side has not finished sending.
+        """
         self.has_sent_all = True
         self.other.transport.write_eof()
         return not self.other.has_sent_all

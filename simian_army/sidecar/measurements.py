@@ -37,7 +37,7 @@ class Requests(Protocol):
         """Send a request along the same route as real client traffic, and wait for the response.
 
         Return whether the request went through a proxy pod, or None if that is unknown. If the request fails, raise
-        OSError or http.client.HTTPException.
+        ``OSError`` or ``http.client.HTTPException``.
         """
         ...
 

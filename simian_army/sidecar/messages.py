@@ -108,9 +108,9 @@ class SidecarSpec(Value):
 
     - ``toxics``: the disturbances to apply, such as a delay, in toxiproxy's API format: ``type``, ``stream``,
       ``toxicity``, ``attributes``.
-    - ``until``: the fault's deadline, as an aware UTC time. ``seconds``: its maximum duration. The sidecar enforces
-      both even if the agent is gone. Normally, the agent restores the Service a few seconds before either limit is
-      reached.
+    - ``until``: the fault's deadline, as a timezone-aware UTC datetime. ``seconds``: its maximum duration. The sidecar
+      enforces both even if the agent is gone. Normally, the agent restores the Service a few seconds before either
+      limit is reached.
     - ``silence``: the fault ends if the agent does not update the ``CONFIRMED`` annotation for this many seconds. A
       container restart resets this timer, but not the two limits above.
     - ``drain``: how many seconds a deleted pod waits for open connections to finish. The pod's termination grace
@@ -145,7 +145,7 @@ def read_spec() -> SidecarSpec:
 class Measurement(Value):
     """Request counts and response times. The percentiles are in milliseconds, and cover only successful requests.
 
-    ``proxied`` is how many successful requests went through a proxy pod, or None if that is unknown.
+    ``proxied`` is the number of successful requests that went through a proxy pod, or None if that is unknown.
     """
 
     requests: int = 0
@@ -197,7 +197,8 @@ def forwarded_ports(ports: Sequence[ProxiedPort], first_port: int = FIRST_PORT) 
 def listening_probe(ports: Sequence[ProxiedPort]) -> tuple[str, ...]:
     """Return a probe command that succeeds once the forwarder is listening.
 
-    The command reads /proc/net/tcp, because a test connection would be forwarded to the upstream.
+    The command reads ``/proc/net/tcp`` instead of connecting to the port, because a test connection would be forwarded
+    to the upstream.
     """
     last = int(forwarded_ports(ports)[-1].upstream.rpartition(":")[2])
     listens = f":{last:04X} 00000000:0000 0A"  # 0A is the LISTEN state

@@ -20,7 +20,7 @@ Send: TypeAlias = Callable[[], bool | None]
 """A function that sends one request and waits for the response.
 
 It returns whether the request went through a proxy pod, or None if that is unknown. If the request fails, it raises
-OSError or http.client.HTTPException.
+``OSError`` or ``http.client.HTTPException``.
 """
 
 _MAX_OPEN = 30

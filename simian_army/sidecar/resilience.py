@@ -1,4 +1,4 @@
-"""The sidecar of a test pod: it sends requests to the application, and proxies the traffic to one dependency.
+"""The test pod's sidecar, which sends requests to the application and proxies traffic to one dependency.
 
 This file is the container's whole program. It runs with ``python3 -c`` on a stock image, so it may use only the
 standard library. Kubernetes expands variable references in a command, so the file must contain no dollar sign.

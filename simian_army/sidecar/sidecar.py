@@ -84,7 +84,10 @@ class Sidecar:
         self._report_due = clock.monotonic()
 
     def run(self, deleted: threading.Event) -> None:
-        """Run the loop until the pod is deleted (SIGTERM sets ``deleted``) and its connections have closed."""
+        """Run the sidecar's main loop until the pod is deleted and its connections have closed.
+
+        The ``deleted`` event is set when the process receives SIGTERM.
+        """
         try:
             while self.step(deleted=deleted.is_set()):
                 self._clock.wait(threading.Event(), STEP)
@@ -161,8 +164,8 @@ class Sidecar:
     def _end_toxics(self) -> None:
         """Disable the toxics, so that traffic flows normally again.
 
-        Removing a toxic can make toxiproxy hang. While new connections may still arrive, this method works around that
-        in two ways. A toxic that adds a short delay has its delay set to zero instead of being removed. A proxy that is
+        Removing a toxic can make toxiproxy hang. If the proxies can still receive new connections, this method uses two
+        workarounds. A toxic that adds a short delay has its delay set to zero instead of being removed. A proxy that is
         at risk of hanging is deleted, and later recreated without toxics.
         """
         toxics = read_toxics(self._api)
@@ -181,7 +184,7 @@ class Sidecar:
             write_progress(self._locations.progress, progress)
 
     def _report_changes(self) -> None:
-        """Report state changes immediately, and changes in counters and measurements periodically."""
+        """Report state changes immediately, but report updated counters and measurements only periodically."""
         status = SidecarStatus(
             state="draining" if self._deleted_at is not None else self._state,
             why="; ".join(filter(None, (self._progress.over, self._problem))),

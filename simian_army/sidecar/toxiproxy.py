@@ -73,7 +73,7 @@ def create_proxies(api: ToxiproxyApi, ports: Iterable[ProxiedPort], toxics: Iter
     """Create the missing proxies. Each proxy accepts connections only after all of its toxics are set.
 
     Raises:
-        OSError: see ``ToxiproxyApi.call``.
+        OSError: toxiproxy is not running, did not respond, or rejected a request.
     """
     present = api.call("GET", "/proxies")
     for port in ports:
@@ -93,7 +93,7 @@ def read_toxics(api: ToxiproxyApi) -> list[Toxic]:
     """Return the toxics of all proxies.
 
     Raises:
-        OSError: see ``ToxiproxyApi.call``.
+        OSError: toxiproxy is not running, did not respond, or rejected the request.
     """
     proxies = api.call("GET", "/proxies").values()
     return [
@@ -117,7 +117,8 @@ def zero_short_delay(api: ToxiproxyApi, toxic: Toxic) -> bool:
     bandwidth limit this way would crash toxiproxy.
 
     Raises:
-        OSError: see ``ToxiproxyApi.call``.
+        OSError: the toxic could not be read back, because toxiproxy is not running, did not respond, or rejected the
+            request.
     """
     if toxic.type != "latency" or sum(toxic.attributes.values()) > _SHORT:
         return False

@@ -20,7 +20,7 @@ from simian_army.sidecar.messages import (
 )
 
 Resolve: TypeAlias = Callable[[str], Sequence[str]]
-"""A function that returns the addresses of a host, or raises OSError if there are none."""
+"""A function that resolves a host to its addresses, or raises ``OSError`` if there are none."""
 
 ALWAYS_BLOCKED = (
     "0.0.0.0/8",  # this host
@@ -105,8 +105,8 @@ class Upstreams:
     async def check(self, upstreams: Iterable[str]) -> None:
         """Check that each upstream is reachable by connecting to it once.
 
-        If the upstream is an external host, first check that cluster DNS works, because that is how clients are
-        redirected from the host to the proxy pods.
+        If the upstream is an external host, first check that cluster DNS works, because DNS is used to redirect that
+        host's clients to the proxy pods.
 
         Raises:
             OSError: an upstream is unreachable, or the cluster DNS lookup failed.

@@ -208,7 +208,10 @@ class CloudWorld:
 
     @contextmanager
     def other_places(self, target: Target) -> Iterator[Sequence[OtherPlace]]:
-        """Yield connections to another AWS account and region, to test a revert that connects to the wrong one."""
+        """Yield connections to another AWS account and region.
+
+        Tests use these connections to attempt a revert in the wrong account or region.
+        """
         del target  # both places are empty
         aws = self._aws
         settings = replace(aws.settings, regions=(_OTHER_REGION,))

@@ -84,8 +84,8 @@ def conformance(
 
     ``make`` is the fault kind's class.
 
-    Assign the class to a name in a test module, as in ``TestMyFault = conformance(MyFault, KubernetesWorld)``, so that
-    pytest or unittest discovers it.
+    Assign the returned class to a name in a test module, as in ``TestMyFault = conformance(MyFault, KubernetesWorld)``,
+    so that pytest or unittest discovers it.
 
     ``ways`` lists the test cases. The ``effect`` and ``permissions`` checks use all of them, and the other checks use
     only the first. To skip checks, map their names to a reason in ``without``.

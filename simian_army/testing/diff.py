@@ -121,7 +121,10 @@ def _reads_back(value: object) -> bool:
 
 
 def _equal(read: Any, written: Any) -> bool:
-    """Compare types as well as values, because in Python 1 == 1.0 == True."""
+    """Return True if both the types and the values match.
+
+    Comparing only the values is not enough, because ``1 == 1.0 == True`` in Python.
+    """
     if isinstance(written, Mapping):
         same_keys = isinstance(read, dict) and set(read) == set(written)
         return same_keys and all(_equal(read[key], written[key]) for key in written)

@@ -50,9 +50,9 @@ class FakeClock:
 class OnePort:
     """A fake ``KubernetesPort`` that holds one object.
 
-    ``obj`` is that object, or None. The object's metadata must include name, uid and resourceVersion. ``acts`` records
-    the operations performed on it. Before each patch, the next function in ``before_patch`` is removed from the list
-    and called. That function can modify the object to simulate a concurrent writer.
+    ``obj`` is that object, or None. The object's metadata must include ``name``, ``uid`` and ``resourceVersion``.
+    ``acts`` records the operations performed on it. Before each patch, the next function in ``before_patch`` is removed
+    from the list and called. That function can modify the object to simulate a concurrent writer.
     """
 
     obj: Obj | None
@@ -106,7 +106,7 @@ class OnePort:
         return results
 
     def listed(self, kind: str, labels: str = "", fields: Sequence[tuple[str, str]] = ()) -> dict[str, Obj]:
-        """Raise AssertionError, because this fake does not support listing."""
+        """Raise ``AssertionError``, because this fake does not support listing."""
         raise AssertionError(f"OnePort does not support listing (kind={kind}, labels={labels}, fields={fields})")
 
     def mark(self, obj: Json, mark: Mark) -> list[Json]:

@@ -67,7 +67,10 @@ class KubernetesWorld:
         self._objects_of: dict[str, list[dict[str, Any]]] = {}
 
     def port(self) -> Any:
-        """Return a new connection to the embedded cluster. Its ``exec`` calls are simulated by the ``ran`` method."""
+        """Return a new connection to the embedded cluster.
+
+        The connection's ``exec`` calls run no real commands: ``KubernetesWorld.ran`` simulates them.
+        """
         return _PortWithExec(self._connect(), self)
 
     def target(self, kind: str) -> Target:

@@ -45,7 +45,8 @@ def expect_unchanged(before: Json, after: Json, action: str) -> None:
     """Check that two snapshots are the same.
 
     Raises:
-        Nonconformity: they differ; the message begins with ``action``.
+        Nonconformity: the snapshots differ. The message names ``action`` as the cause, and lists up to five changed
+            fields.
     """
     changed = changed_paths(before, after)
     expect(not changed, f"{action} changed {', '.join(map(path_text, changed[:5]))}")
@@ -177,7 +178,8 @@ class FaultHarness(RenamedValue):
         Also check that ``mark``, the annotation or tag that records the fault, was removed from every object.
 
         Raises:
-            Nonconformity: the check fails; the message begins with ``when``.
+            Nonconformity: the platform was not restored, or the mark remains. The message is prefixed with ``when``,
+                which describes the scenario being tested.
         """
         errors = revert_errors(before, before, before, self.world.look())
         expect(not errors, f"{when}: the revert reported success, but {'; '.join(errors[:5])}")
@@ -191,7 +193,8 @@ class FaultHarness(RenamedValue):
         """Check that the mark has been removed from every object.
 
         Raises:
-            Nonconformity: an object still has the mark; the message begins with ``when``.
+            Nonconformity: an object still has the mark. The message is prefixed with ``when``, which describes the
+                scenario being tested.
         """
         marked = [name for name, run in self.world.marks() if run == mark.run]
         expect(not marked, f"{when}, but the fault's mark was not removed from {', '.join(marked)}")

@@ -24,7 +24,10 @@ _BATCH_CALLS = ("patch_all", "evict_all")
 
 
 class ProcessDied(BaseException):
-    """A simulated process crash. It derives from BaseException so that a fault kind cannot catch it by accident."""
+    """A simulated process crash.
+
+    This exception derives from ``BaseException`` so that a fault's code cannot catch it by accident.
+    """
 
 
 class TooManyCalls(BaseException):

@@ -1,6 +1,7 @@
 """An embedded API server for the conformance suite.
 
-It records which permissions are used and which writes succeed, and it speeds up the controllers.
+It records which permissions are used and which writes succeed, and it runs the simulated controllers faster than real
+time.
 """
 
 from __future__ import annotations

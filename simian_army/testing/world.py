@@ -88,7 +88,7 @@ class World(Protocol):
         ...
 
     def strip(self, target: Target) -> None:
-        """Remove all marks (such as annotations or tags) from the target, leaving the fault's other changes."""
+        """Remove all fault marks (such as annotations or tags) from the target without reverting the fault."""
         ...
 
     def clear(self, target: Target) -> None:

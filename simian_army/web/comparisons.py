@@ -123,7 +123,10 @@ class AskedComparison(Struct):
 
 
 class ComparisonRoutes(Struct):
-    """The HTTP routes for canary comparisons. Callers with ``token`` can query any comparison or reset its baseline."""
+    """The HTTP routes for canary comparisons.
+
+    A client that authenticates with ``token`` can query any comparison and reset its baseline.
+    """
 
     comparisons: Mapping[str, AskedComparison]
     token: str

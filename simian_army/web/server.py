@@ -197,7 +197,10 @@ class _Connection(H11Protocol):
             min(others, key=lambda other: (-counts[other.address], other.opened)).evict()
 
     def data_received(self, data: bytes) -> None:
-        """Enforce the size limit on request headers. h11 does so only if the headers arrive in several pieces."""
+        """Enforce the size limit on request headers.
+
+        The h11 HTTP parser enforces its own limit only if the headers arrive in multiple chunks.
+        """
         if not self.cycle:
             room = MAX_REQUEST - self.head_size
             self.head_size += len(data)
@@ -226,7 +229,7 @@ class _Connection(H11Protocol):
         self.transport.abort()
 
     def reject(self, status: HTTPStatus, error: str) -> None:
-        """Send an error without involving the application."""
+        """Write an HTTP error response directly to the connection, bypassing the ASGI application."""
         response = json_response({"error": error}, status)
         headers = "".join(f"{name}: {value}\r\n" for name, value in (*HEADERS, *response.headers.items()))
         self.transport.write(f"HTTP/1.1 {status.value} {status.phrase}\r\n{headers}\r\n".encode() + response.body)

@@ -30,7 +30,7 @@ class ForgottenLedger(Value):
     """An earlier ledger whose events are missing from the current one.
 
     - ``place``: its URL, or the path of its ``.head`` file if the database itself cannot be found.
-    - ``in_force``: describes the state in that ledger that still applies, such as ``2 active faults``.
+    - ``in_force``: descriptions of anything in the earlier ledger that is still in effect, such as ``2 active faults``.
     - ``present_has_events``: the current ledger has events of its own, so the earlier one cannot be copied into it.
     """
 

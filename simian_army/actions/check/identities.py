@@ -20,7 +20,7 @@ def check_identities(fleet: Fleet, *, wait: bool = False) -> None:
     faults on the other platforms. This is safe because the ``identity`` guard repeats the check before each fault.
 
     Raises:
-        ConfigError: a platform is not the configured one.
+        ConfigError: the connected cluster, account or server does not match the configuration.
         PlatformError: a platform is unreachable.
     """
     if fleet.engine_context.dry_run:

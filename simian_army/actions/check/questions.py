@@ -74,9 +74,9 @@ def target_questions(
 ) -> Iterator[Evidence]:
     """Compare the settings with the targets that actually exist, and yield warnings about likely mistakes.
 
-    Warn if some or all of a monkey's runs would inject nothing, because the monkey finds no target, a percentage rounds
-    down to zero, or the monkey runs more often than the cooldown allows. Also warn if the notification settings
-    (`notices`) name an owner that does not match any target or ``watched`` workload.
+    Warn if some or all of a monkey's runs would inject nothing, because the monkey finds no target, its configured
+    percentage of targets rounds down to zero, or the monkey runs more often than the cooldown allows. Also warn if the
+    notification settings (`notices`) name an owner that does not match any target or ``watched`` workload.
     """
     number_of = {section.name: number for number, section in enumerate(loaded.settings.monkeys)}
     all_found, is_complete = list(watched), True

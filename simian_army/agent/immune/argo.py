@@ -81,7 +81,10 @@ def check_is_newest(rollout: Rollout, found: Json, deployment: Json | None) -> N
 
 
 def prepare_abort(cluster: Kubernetes, rollout: Rollout) -> RollbackAction:
-    """Return the action that aborts a rollout. It fails if the rollout has since been promoted or superseded."""
+    """Return an action that aborts the rollout.
+
+    The action fails if the rollout is promoted or superseded before the action runs.
+    """
 
     def abort() -> str:
         unchanged = [_expect("currentPodHash", rollout.new.pod_hash), _expect("stableRS", rollout.old.pod_hash)]

@@ -102,7 +102,7 @@ def _removed_fields(old: object, new: object, path: str) -> Iterator[str]:
 
 
 def _children(value: object) -> dict[str, object]:
-    """Return the children of a JSON value by path segment: ``.key`` for an object, and ``[name]`` for a list.
+    """Return the children of a JSON object or list, keyed by path segment (``.key`` or ``[name]``).
 
     List items without a ``name`` are skipped, because an update usually replaces such lists instead of merging them.
     """

@@ -107,7 +107,7 @@ class Responder(Value):
 
         Raises:
             AlreadyThere: the plan has run before and must not be repeated.
-            LedgerError: nothing was recorded.
+            LedgerError: the rollback could not be written to the ledger.
         """
 
         def append(plan: RollbackPlan, key: str) -> RollbackPlan:
@@ -138,9 +138,10 @@ class Responder(Value):
         )
 
     def _case(self, watch: Watch, rollout: Rollout, reason: str) -> CaseRow:
-        """Return the payload that describes a failed rollout in the webhook call and in the notification.
+        """Return the details of a failed rollout, for use as the webhook and notification payload.
 
-        The payload's ID depends only on the rollout, so it is the same for every sender and every retry.
+        The payload's ID depends only on the rollout, so it stays the same across retries, regardless of which agent
+        sends it.
         """
         workload, old, new = rollout.workload, rollout.old, rollout.new
         return CaseRow(
@@ -198,7 +199,7 @@ class Responder(Value):
         return RollbackPlan((undo or prepare_rollback(cluster, rollout, found),), doubt if rollout.overtook else "")
 
     def _check_consent(self, rollout: Rollout, found: Json, advice: str) -> None:
-        """Raise Refused unless both the configuration and the workload's owner allow a rollback.
+        """Raise ``Refused`` unless both the configuration and the workload's owner allow a rollback.
 
         The error normally suggests a command for rolling back manually. If a GitOps tool deploys the workload, pass
         ``advice`` to replace that suggestion.

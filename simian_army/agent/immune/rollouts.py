@@ -30,8 +30,8 @@ _CANNOT_START = ("CrashLoopBackOff", "ImagePullBackOff", "InvalidImageName", "Cr
 class Rollout(Value):
     """A change to a workload's pod template, from release ``old`` to release ``new``.
 
-    ``overtook`` is True if ``old`` was itself still rolling out when we last checked. In that case, its pods may never
-    have run.
+    ``overtook`` is True if this rollout replaced one that was still in progress at the last check. In that case, the
+    pods of ``old`` may never have run.
     """
 
     workload: Target
@@ -40,7 +40,7 @@ class Rollout(Value):
     overtook: bool = False
 
     def __str__(self) -> str:
-        """Describe the rollout by its workload and its old and new revisions."""
+        """Return a description that names the workload and its old and new revisions."""
         name = f"Argo {self.workload}" if self.workload.kind == ARGO else self.workload
         return f"the rollout of {name} from revision {self.old.revision} to {self.new.revision}"
 
@@ -54,7 +54,10 @@ class Rollout(Value):
 
 
 def workloads_to_watch(revisions: Sequence[Revision]) -> dict[str, Revision]:
-    """Return the workloads by uid, except Deployments that provide the pod template of an Argo Rollout."""
+    """Return the revision of each workload to watch, keyed by the workload's uid.
+
+    A Deployment is omitted if it provides the pod template for an Argo Rollout.
+    """
     templates = {revision.template_from for revision in revisions}
     return {
         revision.workload.id: revision

@@ -1,4 +1,4 @@
-"""A lease stored as a lock on a file next to the ledger, for agents on one machine."""
+"""A leader lease for agents on the same machine, implemented by locking a file next to the ledger."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from simian_army.core.clock import Clock
 from simian_army.core.errors import LedgerError
 
 TRIES, RETRY_AFTER = 5, 0.05
-"""The number of attempts to lock the file, and the seconds between them."""
+"""The number of attempts to lock the file, and the delay between attempts in seconds."""
 
 
 class FileLeaseStore(Struct):

@@ -1,4 +1,7 @@
-"""A lease stored as a Kubernetes Lease object, for agents that share an API server but not necessarily a machine."""
+"""Store the leader election lease in a Kubernetes Lease object.
+
+The agents must use the same API server, but they can run on different machines.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +30,11 @@ class KubernetesLeaseStore(Struct):
 
     A write succeeds only if the Lease has not changed since it was last read.
 
-    Clocks of different machines are never compared: we take over once the Lease has gone unchanged for one full lease
+    Clocks on different machines are never compared: we take over once the Lease has gone unchanged for one full lease
     duration, timed by our own monotonic clock. If the Lease does not exist, it may have been deleted while another
     agent held it. We therefore create it without a holder, and wait for one full duration before taking it.
 
-    ``identity`` is the holder name that is unique to this process, in the form ``actor/pid/random``.
+    ``identity`` is this process's unique holder name, in the form ``actor/pid/random``.
     """
 
     connect: Callable[[], OwnLease]

@@ -75,8 +75,9 @@ class Term(Struct):
 class RenewedLease(Struct):
     """A leader lease that is kept in a ``LeaseStore``, and renewed every ``interval`` seconds by a background thread.
 
-    To avoid having two leaders, this process must consider the lease expired before any other process does. It
-    therefore counts ``duration`` from just before it sends each request, and never renews a lease that has expired.
+    To avoid having two leaders, this process must consider the lease expired before any other process does. This
+    process therefore starts timing ``duration`` just before it sends a request to acquire or renew the lease, and never
+    renews a lease that has expired.
 
     The lease expires as soon as either the monotonic clock or the wall clock reaches the deadline. Both are needed,
     because the monotonic clock stops while a machine sleeps, and the wall clock can be reset.
@@ -123,7 +124,10 @@ class RenewedLease(Struct):
             self.clock.wait(threading.Event(), RETRY_AFTER)
 
     def seconds_left(self) -> float:
-        """Return how many more seconds we are sure to hold the lease, and may therefore inject faults."""
+        """Return the number of seconds for which the lease is still guaranteed to be valid.
+
+        Faults may be injected only during this time.
+        """
         term = self._term
         if term is None or self._injections_stopped:
             return 0.0
@@ -167,7 +171,10 @@ class RenewedLease(Struct):
         return taken is not False
 
     def _longest_wait(self) -> float:
-        """Return when to stop waiting for the lease, in monotonic time. A dead holder's lease expires by then."""
+        """Return the deadline for acquiring the lease, in monotonic time.
+
+        If the process that holds the lease has died, the lease will expire before this deadline.
+        """
         return self.clock.monotonic() + self.duration + 2 * self.interval
 
     def _end_if_sent_now(self) -> tuple[float, datetime]:

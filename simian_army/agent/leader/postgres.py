@@ -1,4 +1,7 @@
-"""A lease stored as a PostgreSQL advisory lock, for agents that share a ledger database but no cluster."""
+"""Implement the leader election lease with a PostgreSQL advisory lock.
+
+This is for agents that share a ledger database but do not share a Kubernetes cluster.
+"""
 
 from __future__ import annotations
 
@@ -47,8 +50,8 @@ class PostgresLeaseStore:
     - The server ends the session, and releases the lock, after ``duration`` without a statement. By then, this process
       already treats its lease as expired. Before PostgreSQL 14, the session ends only when the server detects a dead
       connection.
-    - A server that has just restarted may have lost the lock of a running leader. With ``waits_for_new_server``, no
-      lock is acquired until the server has been up for ``duration``.
+    - A server that has just restarted may have lost the lock of a running leader. If ``waits_for_new_server`` is True,
+      the store does not acquire the lock until the server has been up for ``duration``.
     - If the server ends the session, for example on a restart or through ``pg_terminate_backend``, ``is_valid``
       detects this from the state of the socket.
 

@@ -29,8 +29,8 @@ LISTED_RELEASES = 8
 def print_comparison(compared: Compared, more: str, *, as_json: bool) -> None:
     """Print the comparison of two releases as text or JSON.
 
-    If the result is inconclusive, the text advises the user to compare more data. ``more`` is the phrase that tells
-    them what to compare, such as "files that cover a longer period".
+    If the result is inconclusive, the text advises the user to compare more data. ``more`` describes that data, as in
+    "files that cover a longer period".
     """
     judgement, losses = compared.judgement, compared.losses
     for note in compared.notes():

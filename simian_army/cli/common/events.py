@@ -81,7 +81,7 @@ def print_summary(summary: SummaryData) -> None:
 
 
 def print_event(event: AuditEvent) -> None:
-    """Print one event of a run, unless it would repeat other output.
+    """Print an event from a run, unless it would repeat other output.
 
     The following are left out:
 
@@ -132,7 +132,7 @@ def print_warnings(target: str, warnings: Iterable[str]) -> None:
 
 
 def print_finding(finding: Finding, explained: set[str] | None = None) -> None:
-    """Print one finding of a read-only monkey. The caller prints the target's name first.
+    """Print one finding from a read-only monkey. The caller prints the target's name first.
 
     ``explained`` collects the advice printed so far, so that the same advice is not repeated.
     """

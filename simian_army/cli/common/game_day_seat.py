@@ -43,7 +43,8 @@ The delay gives a running process time to reacquire a lost lock.
 SILENT_FOR = 900.0
 """Stop watching a game day once its next event is this many seconds overdue.
 
-This is a fallback for when the game day's lock, which normally shows whether its process is alive, cannot be checked.
+Normally, the game day's lock shows whether its process is alive. This timeout is a fallback for when the lock cannot be
+checked.
 """
 
 
@@ -161,7 +162,10 @@ class Seat(Struct):
 
 
 def watch_day(screen: Screen, day_id: str) -> int:
-    """Follow a game day that another process is running, from its start. Return the game day's exit code."""
+    """Follow a game day running in another process, and return the game day's exit code.
+
+    Its progress is shown from the beginning.
+    """
     day = GameDayLog(screen.context.ledger, screen.context.event_factory).read(day_id)
     remark = f"{day.leader} is running the game day; you are only watching, so Ctrl-C does not stop it"
     if screen.as_json:

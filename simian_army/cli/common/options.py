@@ -97,7 +97,10 @@ def as_paths(value: Path | Sequence[Path] | None) -> Sequence[Path]:
 
 
 def check_writable(file: Path) -> None:
-    """Raise UsageError if the report file is not writable, so that the command fails before injecting any fault."""
+    """Raise ``UsageError`` if the report file is not writable.
+
+    This check makes the command fail before it injects any faults.
+    """
     is_new = not file.exists()
     try:
         file.open("a").close()

@@ -319,7 +319,8 @@ count = counted
 def local(moment: datetime, zone: Any) -> str:
     """Format a time in the given time zone.
 
-    The zone's abbreviation is included, because an hour repeats when daylight saving time ends.
+    The zone's abbreviation is included, because local times are ambiguous during the hour that repeats when daylight
+    saving time ends.
     """
     return moment.astimezone(zone).strftime("%a %Y-%m-%d %H:%M:%S %Z")
 

@@ -18,11 +18,17 @@ from simian_army.results.model import sentence
 from simian_army.results.running import HELD, TESTING, current_wait
 
 RUNNING, WAITING, COMING = "running", "waiting", "coming"
-"""The CSS classes for a game day or step that has no result yet. Finished ones use their report status instead."""
+"""The CSS classes for a game day or step that has no result yet.
+
+Once the game day or step has finished, its report status is used as the CSS class.
+"""
 
 
 class Headline(Value):
-    """The status line of a game day or step. ``timer`` changes every second, and ``counts`` is the timer's caption."""
+    """The status line for a game day or one of its steps.
+
+    ``timer`` is the displayed time, which is updated every second. ``counts`` is the timer's label.
+    """
 
     look: str
     word: str

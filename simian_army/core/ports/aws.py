@@ -28,9 +28,9 @@ class AwsRegion(Protocol):
 class AwsPort(Protocol):
     """The interface for reading and modifying AWS resources, such as EC2 instances.
 
-    Every request has a timeout, and writes are never retried. Any method may raise Forbidden, Gone or PlatformError. A
-    write may also raise Unknown if there is no response, or Refused if AWS rejects it because of stop or termination
-    protection, a rate limit or the resource's state.
+    Every request has a timeout, and writes are never retried. Any method may raise ``Forbidden``, ``Gone`` or
+    ``PlatformError``. A write may also raise ``Unknown`` if there is no response, or ``Refused`` if AWS rejects the
+    write because of stop or termination protection, a rate limit or the resource's state.
     """
 
     def get(self, target: Target) -> dict[str, Any] | None:
@@ -99,7 +99,7 @@ class AwsPort(Protocol):
         On an Auto Scaling group, the tags are not propagated to the group's instances.
 
         Raises:
-            Refused: the target has another fault's mark, or the mark does not fit into tags.
+            Refused: the target has another fault's mark, or the mark does not fit in the target's tags.
         """
         ...
 

@@ -26,8 +26,8 @@ class KubernetesPort(Protocol):
 
     Writes check the target's uid, so they never affect a recreated object with the same name.
 
-    Any method may raise Forbidden, Gone, Conflict or PlatformError. A write may also raise Refused if a
-    PodDisruptionBudget or the server's rate limit blocks it, or Unknown if there is no response.
+    Any method may raise ``Forbidden``, ``Gone``, ``Conflict`` or ``PlatformError``. A write may also raise ``Refused``
+    if a PodDisruptionBudget or the server's rate limit blocks it, or ``Unknown`` if there is no response.
     """
 
     def get(self, target: Target) -> dict[str, Any] | None:
@@ -111,8 +111,9 @@ class KubernetesServicePort(KubernetesNearPort, Protocol):
     def list_each(self, kinds: Sequence[str], scope: str) -> Mapping[str, Sequence[dict[str, Any]] | PlatformError]:
         """Return all objects of each kind in one namespace, or in all namespaces if ``scope`` is empty.
 
-        Kinds are named as in RBAC, such as ``ingresses.networking.k8s.io``. A kind that the cluster does not serve has
-        no objects, and a kind that cannot be listed maps to its error. ``managedFields`` are omitted.
+        Kinds are named as in RBAC, such as ``ingresses.networking.k8s.io``. The result maps each kind to its objects,
+        to an empty list if the cluster does not serve that kind, or to a ``PlatformError`` if the list request fails.
+        ``managedFields`` are omitted.
         """
         ...
 
@@ -182,7 +183,7 @@ class ProxyPodSettings(Value):
     hosts: tuple[str, ...] = ()
 
     def allows(self, host: str) -> bool:
-        """Return True if this external host may be slowed down."""
+        """Return True if the settings allow faults on traffic to this external host."""
         return bool(self.hosts) and matches_patterns(host.lower().rstrip("."), self.hosts)
 
 
@@ -319,8 +320,8 @@ class ObjectEvent(Value):
 class SecretsPort(Protocol):
     """Reads and writes Secrets.
 
-    Any method may raise Forbidden or PlatformError. Writes may also raise Conflict or Unknown, and all writes except
-    deletion may raise Refused.
+    Any method may raise ``Forbidden`` or ``PlatformError``. Writes may also raise ``Conflict`` or ``Unknown``, and all
+    writes except deletes may raise ``Refused``.
     """
 
     def get_secret(self, namespace: str, name: str) -> dict[str, Any] | None:
@@ -332,11 +333,11 @@ class SecretsPort(Protocol):
         ...
 
     def create_secret(self, namespace: str, secret: Json) -> None:
-        """Create a Secret. Raises Conflict if one with that name exists."""
+        """Create a Secret. Raise ``Conflict`` if one with the same name already exists."""
         ...
 
     def patch_secret(self, namespace: str, name: str, change: Json) -> None:
-        """Apply a merge patch (RFC 7396). Raises Gone if the Secret does not exist."""
+        """Apply a merge patch (RFC 7396) to a Secret, raising ``Gone`` if the Secret does not exist."""
         ...
 
     def delete_secret(self, namespace: str, name: str) -> None:

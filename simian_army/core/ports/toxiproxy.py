@@ -32,7 +32,7 @@ class ToxiproxyPort(Protocol):
     """The interface for reading toxiproxy proxies, and for adding and removing toxics (effects such as latency).
 
     Each fault adds one or more toxics. Every request has a timeout, and every write is verified. Any method may raise
-    Gone or PlatformError. Writes may also raise Refused or Unknown.
+    ``Gone`` or ``PlatformError``. Writes may also raise ``Refused`` or ``Unknown``.
     """
 
     def get(self, target: Target) -> dict[str, Any] | None:
@@ -60,7 +60,7 @@ class ToxiproxyPort(Protocol):
         ...
 
     def add_all(self, target: Target, mark: Mark, toxics: Sequence[Json]) -> None:
-        """Add the toxics of a ``proxy-latency`` fault, one at a time.
+        """Add the toxics for a ``proxy-latency`` fault, one at a time.
 
         Raises:
             Refused: for the same reasons as in ``add``. No toxic was added.
@@ -73,7 +73,7 @@ class ToxiproxyPort(Protocol):
         ...
 
     def remove_all(self, toxics: Sequence[tuple[Target, Mark]]) -> Sequence[Removal]:
-        """Remove the toxics of many faults, reading each server once before the removals and once after them.
+        """Remove the toxics for multiple faults, reading each server's state once before and once afterwards.
 
         Return a result for each mark, in order. Failures are reported in the results rather than raised.
         """

@@ -48,7 +48,8 @@ class HttpAnswer(Value):
 class AwsRequest(Value):
     """A parsed AWS request, such as ``FailoverDBCluster`` on ``rds``. ``pass_on`` forwards it to the next handler.
 
-    ``params`` come from the path, query and body. Form parameters are flat, as in ``Tags.Tag.1.Key``.
+    ``params`` holds the parameters from the path, query string and body. Form-encoded parameters keep their flattened
+    names, such as ``Tags.Tag.1.Key``.
     """
 
     service: str
@@ -174,7 +175,7 @@ def _protocol(service: str) -> str:
 def _routes(service: str) -> Iterator[tuple[str, re.Pattern[str]]]:
     """Yield each of a service's actions with a regex that matches its HTTP method and path.
 
-    Requests to REST-style services do not name their action, so it has to be inferred in this way.
+    Requests to REST-style services do not name their action, so the action must be inferred from the method and path.
     """
     model = _model(service)
     for name in model.operation_names:

@@ -28,14 +28,14 @@ _ZONES = "abc"
 class Ecs(Addition):
     """Simulates ECS: each service runs its desired number of tasks in three zones and adds them to its target groups.
 
-    Accounts are not distinguished. Tests may read and change these attributes:
+    The simulation does not distinguish between AWS accounts. Tests may read and change these attributes:
 
     - ``tasks``: the tasks in DescribeTasks format, keyed by ARN.
     - ``changed``: the service fields that moto does not store, such as ``deployments``, by service name.
     - ``protected``, ``unhealthy``: the ARNs of tasks with scale-in protection, and of those that fail their load
       balancer's health check.
     - ``is_paused``: if True, tasks change state only when ``step`` is called, instead of immediately.
-    - ``has_old_arns``: if True, new tasks get an ARN that names no cluster.
+    - ``has_old_arns``: if True, new tasks use the old ARN format, which omits the cluster name.
     """
 
     service: ClassVar[str] = "ecs"
@@ -104,7 +104,7 @@ class Ecs(Addition):
         return answer
 
     def run_task(self, request: AwsRequest) -> Body:
-        """Start one task without a service."""
+        """Start a standalone task (one that does not belong to a service)."""
         definition = request.params["taskDefinition"]
         task = self._start(self._cluster(request), definition, request.params.get("group", f"family:{definition}"))
         task["tags"] = request.params.get("tags", [])

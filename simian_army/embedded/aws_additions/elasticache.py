@@ -1,4 +1,7 @@
-"""Simulate ElastiCache's TestFailover and the nodes of replication groups. moto provides the groups and their tags."""
+"""Simulate ElastiCache replication group nodes and the ``TestFailover`` action.
+
+moto provides the replication groups themselves and their tags.
+"""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ _SUMMARY = ("id", "arn", "experimentTemplateId", "state", "creationTime", "tags"
 class Fis(Addition):
     """Simulates FIS experiments, which change no resources and run until they are stopped or a test calls ``end``.
 
-    - ``experiments``: all experiments, by id. ``lever``: the status of the safety lever.
+    - ``experiments``: all experiments, by id. ``lever``: the status of the safety lever (the FIS emergency stop).
     - ``choices``: the ARNs that each target resolves to, by target name. A target that is not listed resolves to its
       own ``resourceArns``.
     - ``is_slow``: if True, an experiment stays in a transient state, such as ``initiating``, until a test calls
@@ -66,7 +66,7 @@ class Fis(Addition):
                 action["state"] = {"status": "cancelled"}
 
     def start_experiment(self, request: AwsRequest) -> Body:
-        """Start an experiment. Repeating a client token returns the same experiment."""
+        """Start an experiment, or return the existing one if the request reuses a client token."""
         started = request.usual_answer()["experiment"]
         if started["id"] not in self.experiments:
             self.experiments[started["id"]] = started

@@ -14,7 +14,7 @@ from simian_army.embedded.aws_additions.failovers import Failovers
 class Rds(Failovers):
     """Simulates a failover in three steps: a delayed start, promotion of the standby, and completion.
 
-    ``maintenance`` holds the pending maintenance actions by ARN, and ``blue_green`` the blue/green deployments.
+    ``maintenance`` holds the pending maintenance actions by ARN, and ``blue_green`` lists the blue/green deployments.
     """
 
     service: ClassVar[str] = "rds"

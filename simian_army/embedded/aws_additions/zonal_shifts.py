@@ -35,7 +35,7 @@ class ZonalShifts(Addition):
         self.autoshifts: dict[str, datetime] = {}
 
     def active(self, arn: str = "") -> list[Body]:
-        """Return the active shifts of the resource with this ARN, or of all resources."""
+        """Return the active zonal shifts for the resource with this ARN, or for all resources if ``arn`` is empty."""
         for shift in self.shifts:
             if shift["status"] == "ACTIVE" and shift["expiryTime"] <= self.clock.now():
                 shift["status"] = "EXPIRED"

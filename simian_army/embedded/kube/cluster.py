@@ -1,7 +1,7 @@
 """Create, update and delete the objects of the embedded Kubernetes cluster.
 
-All writes by requests and controllers go through this module, except that the controller manager removes empty
-namespaces itself.
+API requests and controllers make all their changes through this module. The only exception is that the controller
+manager removes empty namespaces directly.
 """
 
 from __future__ import annotations
@@ -125,7 +125,7 @@ class Cluster:
         ``sub`` is the subresource being updated. The object's status can be changed only if ``sub`` is ``status``.
 
         Raises:
-            ApiError: 404, 409, 422.
+            ApiError: the object does not exist (404), there is a conflict (409), or the change is invalid (422).
         """
         with self.lock:
             old = self.get(resource, key.namespace, key.name)
@@ -156,7 +156,7 @@ class Cluster:
         """Delete an object, or mark it as terminating. Return the object, and whether it has been removed.
 
         Raises:
-            ApiError: 404, 409 (a precondition does not hold).
+            ApiError: the object does not exist (404), or a precondition failed (409).
         """
         with self.lock:
             old = self.get(resource, key.namespace, key.name)

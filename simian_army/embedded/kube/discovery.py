@@ -1,4 +1,4 @@
-"""Serve the discovery endpoints of the embedded Kubernetes: its version, API groups and resources."""
+"""Serve the embedded Kubernetes API server's discovery endpoints: version, API groups and resources."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ class ApiError(SimianError):
         super().__init__(message)
 
     def status(self) -> Json:
-        """Return the Status object."""
+        """Return this error as a Kubernetes ``Status`` object."""
         body: Json = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "message": str(self)}
         body["reason"] = self.reason
         if self.token:
@@ -114,6 +114,6 @@ def not_acceptable(message: str) -> ApiError:
 
 
 def success(resource: Resource, name: str, uid: str) -> Json:
-    """Return the Status for a deleted object."""
+    """Return the Kubernetes ``Status`` response that confirms an object's deletion."""
     details = {**_details(resource, name), "uid": uid}
     return {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "details": details}

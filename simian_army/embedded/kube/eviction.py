@@ -35,7 +35,8 @@ def evict(cluster: Cluster, key: Key, options: WriteOptions) -> None:
     """Delete the pod if its PodDisruptionBudget allows it.
 
     Raises:
-        ApiError: 404, 409 (a precondition failed), 429 (the budget does not allow it), 500 (more than one budget).
+        ApiError: 404 if the pod does not exist; 409 if a precondition fails; 429 if the budget blocks the eviction; 500
+            if more than one budget selects the pod.
     """
     with cluster.lock:
         pod = cluster.get(POD, key.namespace, key.name)
@@ -119,7 +120,7 @@ def _selected(cluster: Cluster, budget: Json) -> list[Json]:
 
 
 def selected(cluster: Cluster, namespace: str, selector: Json | None) -> list[Json]:
-    """Return the pods of a namespace that match a LabelSelector object.
+    """Return the pods in a namespace that match a LabelSelector object.
 
     If the selector has ``matchLabels``, the store's label index is used to avoid scanning all pods.
     """

@@ -129,13 +129,13 @@ def new_uid(random: Random) -> str:
 
 
 def condition(kind: str, now: str, status: str = "True", reason: str = "") -> Json:
-    """Return an entry of ``status.conditions``."""
+    """Build an entry for ``status.conditions``."""
     entry = {"type": kind, "status": status, "lastTransitionTime": now}
     return {**entry, "reason": reason} if reason else entry
 
 
 def is_true(obj: Json, kind: str) -> bool:
-    """Return True if the condition of type ``kind`` has the status True."""
+    """Return True if the object has a condition of type ``kind`` whose status is ``"True"``."""
     found = (c for c in status_of(obj).get("conditions") or () if c.get("type") == kind)
     return any(c.get("status") == "True" for c in found)
 

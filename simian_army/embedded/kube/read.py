@@ -69,7 +69,7 @@ def version_asked(query: Query) -> int:
     """Return the requested resourceVersion, or 0 if there is none.
 
     Raises:
-        ApiError: 400 if it is not a number.
+        ApiError: 400 if the ``resourceVersion`` parameter is not a number.
     """
     version = query.get("resourceVersion", "")
     if version and not version.isdigit():
@@ -122,7 +122,8 @@ def listing(cluster: Cluster, route: Route, query: Query, wanted: str) -> Json:
     """Return the response to a list request.
 
     Raises:
-        ApiError: any error that ``page`` raises, or 406 if the requested format is not valid for a list.
+        ApiError: the query is invalid (400 or 422), the requested format is not valid for a list (406), or the resource
+            version is too old (410) or newer than the server's (504).
     """
     items, head = page(cluster, route, query)
     return listed(cluster, items, wanted, route.resource, head)

@@ -76,7 +76,7 @@ class Request:
             raise bad_request(f"the object provided is unrecognized: json parse error: {error}") from error
 
     def object(self) -> Json:
-        """Return the JSON object in the body; an empty one if there is no body.
+        """Return the JSON object in the request body, or an empty dictionary if there is no body.
 
         Raises:
             ApiError: 400 if the body is not a JSON object.
@@ -138,7 +138,8 @@ def is_dry(query: Mapping[str, str], body: Json | None = None) -> bool:
     """Return True if the request is a dry run.
 
     Raises:
-        ApiError: 400 for Strict validation, which is not supported; 422 for a ``dryRun`` other than All.
+        ApiError: 400 if the request sets ``fieldValidation=Strict``, which is not supported; 422 if ``dryRun`` is set
+            to anything other than ``All``.
     """
     value = query.get("dryRun", "") or ",".join((body or {}).get("dryRun") or ())
     if value not in ("", "All"):
@@ -149,7 +150,9 @@ def is_dry(query: Mapping[str, str], body: Json | None = None) -> bool:
 
 
 def deletion(query: Mapping[str, str], body: Json) -> WriteOptions:
-    """Return a delete request's options, from the query or else from the DeleteOptions in the body.
+    """Parse a delete request's options from its query string and its ``DeleteOptions`` body.
+
+    If an option is set in both, the query string takes precedence.
 
     Raises:
         ApiError: 400 or 422 if the options are invalid.

@@ -42,7 +42,7 @@ class Resource:
     def id(self) -> str:
         """The resource's name with its group, such as ``pods`` or ``deployments.apps``.
 
-        It is the same for all versions.
+        The name does not depend on the API version.
         """
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
@@ -168,7 +168,7 @@ class Catalogue:
 
 
 def defined(crd: Json) -> list[Resource]:
-    """Return the resources of a CustomResourceDefinition, one for each served version."""
+    """Return the API resources that a CustomResourceDefinition defines, one for each served version."""
     spec = crd.get("spec", {})
     names = spec.get("names", {})
     return [

@@ -1,4 +1,4 @@
-"""The embedded Kubernetes API server, which serves HTTP on a free port of 127.0.0.1."""
+"""The embedded Kubernetes API server, which serves HTTP on a free port at ``127.0.0.1``."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ class KubeServer(EmbeddedServer):
         )
 
     def objects(self, kind: str, namespace: str | None = None) -> list[Json]:
-        """Return all objects of a kind, in one namespace or in all."""
+        """Return all objects of the given kind in ``namespace``, or in all namespaces by default."""
         resource = self.cluster.kinds.named(kind)
         return self.cluster.store.rows(resource.id, namespace or "") if resource else []
 

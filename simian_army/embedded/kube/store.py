@@ -75,7 +75,10 @@ class Key(NamedTuple):
 
 
 class StoreEvent(Value):
-    """A change to an object. ``type`` is ADDED, MODIFIED or DELETED, and ``old`` is the previous state, if any."""
+    """A change to an object.
+
+    ``type`` is ``ADDED``, ``MODIFIED`` or ``DELETED``, and ``old`` is the object's previous state, if any.
+    """
 
     version: int
     type: str

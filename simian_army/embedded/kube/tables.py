@@ -37,7 +37,7 @@ UNITS = (("d", 86400), ("h", 3600), ("m", 60))
 def table(items: Sequence[Json], resource: Resource, head: Json, now: datetime) -> Json:
     """Return objects as a Kubernetes Table. ``head`` is the table's metadata.
 
-    The table has the main columns of the objects' kind, or only name and age if no columns are defined for the kind.
+    The columns depend on the resource kind. If none are defined for the kind, the table shows only name and age.
     """
     columns = COLUMNS.get(resource.id) or _named({})
     definitions = [
@@ -154,4 +154,4 @@ COLUMNS: Mapping[str, Mapping[str, Cell]] = {
         "Message": _field("message", ""),
     },
 }
-"""The columns of each resource, in order."""
+"""The table columns for each resource type, in display order."""

@@ -51,7 +51,8 @@ def create(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]
     """Handle a POST to a collection.
 
     Raises:
-        ApiError: 400, 403, 404, 409, 415, 422.
+        ApiError: the request is invalid (400, 415 or 422) or forbidden (403), the namespace does not exist (404), or
+            the object already exists (409).
     """
     body = _body(request, route.resource)
     options = WriteOptions(dry=is_dry(request.query(WRITES)))
@@ -59,10 +60,11 @@ def create(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]
 
 
 def replace(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]:
-    """Handle a PUT of an object, its status or its scale.
+    """Handle a PUT request for an object, or for its ``status`` or ``scale`` subresource.
 
     Raises:
-        ApiError: 400, 404, 409, 415, 422.
+        ApiError: the request is malformed (400), the object does not exist (404), there is a conflict (409), the
+            content type is unsupported (415), or the new object is invalid (422).
     """
     options = WriteOptions(dry=is_dry(request.query(WRITES)))
     if route.sub == "scale":
@@ -88,7 +90,7 @@ def replace(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json
 
 
 def patch(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]:
-    """Handle a PATCH of an object, its status or its scale.
+    """Handle a PATCH request for an object, or for its ``status`` or ``scale`` subresource.
 
     Raises:
         ApiError: 400, 404, 409, 415 (server-side apply, or a strategic merge patch with a list), 422 (the patch cannot
@@ -125,10 +127,11 @@ def _is_plain(value: Any) -> bool:
 
 
 def delete(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]:
-    """Handle a DELETE of one object.
+    """Handle a DELETE request for a single object.
 
     Raises:
-        ApiError: 400, 404, 409, 415, 422.
+        ApiError: the request is invalid (400, 415 or 422), the object does not exist (404), or there is a conflict
+            (409).
     """
     _must_be_json(request)
     options = deletion(request.query(DELETES), request.object())
@@ -139,10 +142,11 @@ def delete(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json]
 
 
 def delete_all(cluster: Cluster, route: Route, request: Request, wanted: str) -> tuple[int, Json]:
-    """Handle a DELETE of a collection, and return the objects that it contained.
+    """Handle a DELETE request for a collection, and return the objects that the collection contained.
 
     Raises:
-        ApiError: 400, 409, 410, 415, 422.
+        ApiError: 400 or 422 if the request is invalid; 409 if a precondition fails; 410 if the requested resource
+            version is too old; 415 if the content type is not JSON.
     """
     _must_be_json(request)
     query = request.query(DELETES | LISTS)
@@ -159,7 +163,8 @@ def evicted(cluster: Cluster, route: Route, request: Request) -> tuple[int, Json
     """Handle a POST to a pod's ``eviction`` subresource.
 
     Raises:
-        ApiError: 400, 404, 409, 415, 429.
+        ApiError: 400 if the request is invalid; 404 if the pod does not exist; 409 if a precondition fails; 415 if the
+            content type is not JSON; 429 if a PodDisruptionBudget blocks the eviction.
     """
     _must_be_json(request)
     query, body = request.query(WRITES), request.object()
@@ -178,7 +183,7 @@ def review(request: Request, resource: Resource) -> tuple[int, Json]:
     """Handle a permission check, such as ``kubectl auth can-i``. This server allows everything.
 
     Raises:
-        ApiError: 400, 415.
+        ApiError: 400 if the request is malformed, or 415 if its content type is not JSON.
     """
     request.query(WRITES)
     _must_be_json(request)

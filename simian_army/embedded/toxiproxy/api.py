@@ -151,7 +151,7 @@ class Api:
         return Reply(204)
 
     async def toxics(self, names: tuple[str, ...], body: bytes) -> Reply:
-        """Return the toxics of a proxy."""
+        """List a proxy's toxics."""
         del body
         return _json_reply(self._proxy(names).as_json()["toxics"])
 

@@ -17,7 +17,10 @@ _MAX_BODY = 1 << 20  # bytes
 
 
 class Request(Value):
-    """An HTTP request. ``path`` is decoded and has no query; the names of ``headers`` are in lower case."""
+    """An HTTP request.
+
+    ``path`` is URL-decoded and excludes the query string. Header names are lowercase.
+    """
 
     method: str
     path: str

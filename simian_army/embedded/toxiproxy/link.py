@@ -89,7 +89,7 @@ class ToxicPipe:
             timeout.cancel()
 
     def _start_timeout(self, toxic: Toxic) -> None:
-        """Start the timer of a ``timeout`` toxic. The timer restarts whenever data is dropped."""
+        """Start the timer for a ``timeout`` toxic. The timer restarts whenever data is dropped."""
         if toxic.type != "timeout" or toxic.attributes["timeout"] <= 0:
             return
         old = self._timeouts.pop(toxic, None)
@@ -177,7 +177,10 @@ class ToxicPipe:
             await self._pass(_Chunk(chunk.data[start:], chunk.since), rest)
 
     def _piece_sizes(self, size: int, average: int, variation: int) -> Iterator[int]:
-        """Yield slice sizes by halving ``size`` until each is close to ``average``, as the real server does."""
+        """Split ``size`` bytes into slices of about ``average`` bytes, and yield the size of each slice.
+
+        Like the real toxiproxy server, this halves the data repeatedly until the slices are small enough.
+        """
         middle = size // 2 + (self._rng.randrange(-variation, variation) if variation > 0 else 0)
         if size - average <= variation or not 0 < middle < size:
             yield size

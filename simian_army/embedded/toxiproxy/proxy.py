@@ -1,4 +1,7 @@
-"""One proxy of the embedded toxiproxy: accepts connections and forwards them upstream through its toxics."""
+"""A single proxy in the embedded toxiproxy server.
+
+The proxy accepts connections, applies its toxics to the traffic, and forwards the traffic upstream.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +48,7 @@ class Proxy:
         """Return True if ``listen`` or ``upstream`` differs from the current setting, so the proxy must restart.
 
         Raises:
-            ApiError: the address cannot be used.
+            ApiError: ``listen`` has no port, or is not a loopback address.
         """
         return self.listen != joined(*listen_address(listen)) or self.upstream != upstream
 
@@ -137,7 +140,7 @@ def listen_address(listen: str) -> tuple[str, int]:
     """Parse a listen address into its host and port.
 
     Raises:
-        ApiError: the address has no port, or is not on loopback.
+        ApiError: the address has no port, or is not a loopback address.
     """
     if not listen:
         return "127.0.0.1", 0

@@ -1,4 +1,4 @@
-"""The embedded toxiproxy: its HTTP API and proxies, on free ports of 127.0.0.1."""
+"""The embedded toxiproxy server, whose HTTP API and proxies listen on free ports on 127.0.0.1."""
 
 from __future__ import annotations
 

@@ -53,7 +53,7 @@ class FrequencyEstimate(Struct):
     _paced: list[tuple[float, Mapping[str, float]]] = field(default_factory=list)
 
     def add(self, run: Forecast) -> None:
-        """Add the forecast of one run."""
+        """Add one run's forecast to the estimate."""
         self._planned.update(group_label(checked_fault.fault.target) for checked_fault in run.faults)
         for checked_fault in run.refused:
             self.add_refused(checked_fault)

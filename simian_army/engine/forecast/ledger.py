@@ -40,9 +40,9 @@ class SimulatedFault(Struct):
 class SimulatedLedger(Struct):
     """A simulated ledger for forecasts. It reads from the real ledger, but never writes to it.
 
-    ``now`` is the simulated time, which only moves forward. Real faults are loaded from the time ``since`` onwards.
-    Those that are still active are assumed to end at their deadline, or within a minute if they have no duration (a pod
-    deletion, for example).
+    ``now`` is the simulated time, which only moves forward. ``since`` is the earliest time for which faults are loaded
+    from the real ledger. Any of these faults that are still active are assumed to end at their deadline, or within a
+    minute if they have no duration (a pod deletion, for example).
     """
 
     real: Ledger

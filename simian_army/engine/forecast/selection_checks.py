@@ -72,8 +72,8 @@ class EmptyModeCheck(Value):
     def __call__(self, scene: Scene) -> Verdict:
         """Report that the monkey would select no targets, because the percentage in its ``mode`` rounds down to zero.
 
-        The fault is denied for future scheduled runs. It is allowed for a run that starts now, because the user can
-        choose a target with ``--target``.
+        The fault is denied for future scheduled runs. It is allowed for a manual run that starts now, because the user
+        can choose a target with ``--target``.
         """
         by_hand = scene.now <= self.now
         suffix = "; you can still run the monkey with --target" if by_hand else " (percentages are rounded down)"

@@ -160,7 +160,7 @@ class WhyReport:
         return [answer for entry in self.entries.values() for answer in self._answers(entry, target)]
 
     def within(self, place: NamedScope) -> list[PlaceAnswer]:
-        """Return, for each monkey, whether it could inject faults into the groups in a namespace."""
+        """Report whether each monkey could inject faults into the groups in a namespace, region or server."""
         return [self._place_answer(entry, place) for entry in self.entries.values()]
 
     def _place_answer(self, entry: ConfiguredMonkey, place: NamedScope) -> PlaceAnswer:

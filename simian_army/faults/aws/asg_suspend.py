@@ -29,7 +29,7 @@ PROCESSES = (
 
 
 class AsgSuspend(Value):
-    """Suspend processes of an Auto Scaling group, so that it does not replace failed instances.
+    """Suspend an Auto Scaling group's processes, so that the group does not replace failed instances.
 
     - Denied if all requested processes are already suspended. The revert resumes only the processes that the fault
       suspended.

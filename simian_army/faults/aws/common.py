@@ -26,7 +26,7 @@ _NODE_TAG_PREFIXES = ("kubernetes.io/cluster/", "eks:", "aws:eks:", "karpenter.s
 
 
 class MomentaryFault(Value):
-    """Base class of one-time AWS faults, such as terminating an instance.
+    """Base class for one-time AWS faults, such as terminating an instance.
 
     Such a fault affects only its target. AWS repairs the damage, so the target is not tagged and no revert is needed.
 
@@ -99,7 +99,7 @@ def under_mark(port: AwsPort, fault: Fault, mark: Mark, change: Callable[[], Non
 
     Raises:
         Refused, Gone, Forbidden: nothing was changed, and no mark is left.
-        PlatformError, Unknown: the effect is unknown, or the mark may still be there.
+        PlatformError, Unknown: the change may have been applied, or the target may still be tagged.
     """
     # Mark first: if the agent crashes right after the change, recovery finds the target by its mark.
     port.mark(fault.target, mark)

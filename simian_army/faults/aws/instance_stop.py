@@ -228,7 +228,7 @@ class InstanceStop(Value):
         return lambda _target: None
 
     def _step_of_many(self, revert: _Revert, obj: Json | None, start: Start) -> Evidence | None:
-        """Take the next step of one revert in a batch.
+        """Advance one revert in a batch by a single step.
 
         A ``SimianError`` other than ``Throttled`` is returned as a failed result, so the other reverts can continue.
         """
@@ -362,7 +362,7 @@ def _scheduled(fault: Fault) -> bool:
 
 
 def _refusal(obj: Json) -> str:
-    """Return why an instance cannot be stopped and started again; empty if it can."""
+    """Return the reason an instance cannot be stopped and restarted, or an empty string if it can."""
     state, lifecycle = _state(obj), str(obj.get("InstanceLifecycle") or "")
     if state != "running":
         return f"the instance is {state}, not running"

@@ -1,4 +1,4 @@
-"""The ``task-stop`` fault: stop a task of an ECS service."""
+"""The ``task-stop`` fault: stop one of an ECS service's tasks."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _LONGEST_REASON = 255  # StopTask's limit, in characters
 
 
 class TaskStop(MomentaryFault):
-    """Stop a task of an ECS service. The service starts a new one.
+    """Stop one of an ECS service's tasks. The service starts a new one.
 
     - Ends when the service has its desired number of healthy tasks again.
     - Denied for a standalone or protected task, or a service's only task. Also denied during a deployment or after a
@@ -121,8 +121,8 @@ class TaskStop(MomentaryFault):
     def _protection(self, fault: Fault, task: Json) -> str:
         """Check the task's scale-in protection, and return any reason why the task must not be stopped.
 
-        The result is empty only if ECS confirms that the task is unprotected. StopTask ignores scale-in protection, so
-        it must be checked here.
+        The result is empty only if ECS confirms that the task is unprotected. This check is needed because the
+        ``StopTask`` API ignores scale-in protection.
         """
         try:
             answer = self.port.region(fault.target).read(

@@ -1,4 +1,4 @@
-"""The ``config-fault`` fault: change or remove one key of a ConfigMap."""
+"""The ``config-fault`` fault: change or remove one key in a ConfigMap."""
 
 from __future__ import annotations
 

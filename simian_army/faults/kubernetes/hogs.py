@@ -19,17 +19,20 @@ from simian_army.faults.kubernetes.common.pods import USER, is_ready, pod_user, 
 SHELL = ("/bin/sh", "-c")
 
 SPARE_SECONDS = 5
-"""Kubernetes stops the hog pod this many seconds after the fault's planned end, even if the agent is down."""
+"""How many seconds the hog pod may keep running after the fault's planned end.
+
+Kubernetes then stops the pod, even if the agent is down.
+"""
 
 SHELL_MEMORY = 32
 """Extra memory, in MiB, that is added to the hog pod's limit to leave room for the shell that runs its script."""
 
 
 class Hog(Value):
-    """The settings of a hog pod, which consumes CPU or memory by running the shell script ``script``.
+    """The settings for a hog pod, which consumes CPU or memory by running the shell script ``script``.
 
     ``limits`` is used for both the pod's resource limits and its requests. ``is_full`` is a shell command that succeeds
-    once the script has reached its full load. It is empty if the script does so immediately.
+    once the script has reached its full load. The command is empty if the script reaches full load immediately.
     """
 
     script: str
@@ -40,7 +43,7 @@ class Hog(Value):
 
 
 class HogFault(KubernetesFault):
-    """Base class of faults that start a pod on the target's node to consume CPU or memory.
+    """Base class for faults that start a pod on the target's node to consume CPU or memory.
 
     A subclass implements ``hog`` to define which resource the pod consumes, and how much.
     """
@@ -82,7 +85,7 @@ class HogFault(KubernetesFault):
         pod.create({**self._manifest(fault), "metadata": pod.metadata(mark)})
 
     def observe(self, fault: Fault) -> Evidence:
-        """Check whether the hog pod is ready, which means that it is consuming the requested CPU or memory."""
+        """Check whether the hog pod is ready, meaning that it is consuming the requested CPU or memory."""
         pod = CreatedObject(self.port, "pod", fault).read()
         if pod is None:
             return Evidence(holds=False, detail="the load-generating pod does not exist")

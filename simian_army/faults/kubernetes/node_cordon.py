@@ -72,7 +72,7 @@ class NodeCordon(KubernetesFault):
         return restore(self.port, fault, mark, lambda node: uncordon_patch(node, fault.undo or mark.undo))
 
     def revert_all(self, held: Sequence[tuple[Fault, Mark]]) -> list[Evidence]:
-        """Uncordon the nodes of several faults in one batch, and return the result for each fault, in order."""
+        """Revert several node cordons in one batch, and return their results in the same order."""
         return uncordon_nodes(self.port, [(fault.target, mark, fault.undo or mark.undo) for fault, mark in held])
 
     def _read_uncordoned(self, fault: Fault) -> dict[str, Any]:

@@ -138,7 +138,7 @@ class NodeTaint(KubernetesFault):
     check_params = _taint
 
     def _read_without(self, fault: Fault, taint: Json) -> dict[str, Any]:
-        """Return the node. Raise Refused if one of its taints has the same key and effect as ``taint``."""
+        """Return the node, or raise ``Refused`` if it has a taint with the same key and effect as ``taint``."""
         node = read_target(self.port, fault)
         key, effect = taint["key"], taint["effect"]
         if (key, effect) in [(present.get("key"), present.get("effect")) for present in _taints(node)]:

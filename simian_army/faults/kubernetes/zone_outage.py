@@ -1,4 +1,4 @@
-"""The ``zone-outage`` fault: cordon all nodes of one zone and evict their pods."""
+"""The ``zone-outage`` fault: cordon all nodes in one zone and evict their pods."""
 
 from __future__ import annotations
 
@@ -31,7 +31,9 @@ ZONE_LABEL = "topology.kubernetes.io/zone"
 
 
 class ZoneOutage(KubernetesFault):
-    """Cordon all nodes of one zone and evict their pods, as `node-drain` does. The target is any node of the zone.
+    """Cordon all nodes in one zone and evict their pods, as `node-drain` does.
+
+    The target can be any node in the zone.
 
     - Takes effect once all nodes are cordoned and the first pod, if there is any to evict, is terminating or gone.
     - A zone is protected if it contains the agent's node, or a node with `simian-army/opt-out`.

@@ -234,7 +234,7 @@ class Controller(Struct):
         return (obj.spec.get("fleet") or obj.status.get("fleet") or self.context.fleet) == self.context.fleet
 
     def _look_at(self, obj: GameDayObject, *, may_start: bool = True) -> None:
-        """Reconcile one GameDay resource: update its status, and start its game day if that is due.
+        """Reconcile one GameDay resource: update its status, and start its game day if one is due.
 
         Do nothing if a game day is already running for the object's current generation.
         """
@@ -264,7 +264,7 @@ class Controller(Struct):
             self.days.start(obj, known.spec, outlook.due, self.clock.monotonic())
 
     def _know(self, obj: GameDayObject) -> Known:
-        """Update and return an object's cached state."""
+        """Update and return the cached state for a GameDay resource."""
         known, now = self._known.get(obj.uid), self.clock.now()
         if known is None or known.generation != obj.generation:
             spec = self.read_spec(obj)

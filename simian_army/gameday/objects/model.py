@@ -25,7 +25,10 @@ class Spec(Value):
 
 
 class Condition(Struct, frozen=True, rename="camel"):
-    """A standard Kubernetes condition. `kubectl wait` uses observedGeneration to ignore stale ones."""
+    """A standard Kubernetes status condition.
+
+    `kubectl wait` uses `observedGeneration` to ignore stale conditions.
+    """
 
     type: str
     status: Literal["True", "False", "Unknown"]

@@ -59,7 +59,7 @@ class StartOrder(Value):
 
 
 def day_commands(obj: GameDayObject, day: GameDayProgress) -> dict[str, str]:
-    """Return the kubectl invocation for each command that a running game day currently accepts."""
+    """Map each command that a game day currently accepts, such as ``pause``, to the kubectl call that sends it."""
     return {offer.order: _command(obj, f"{offer.order}/{day.id}.{day.turn}") for offer in offers(day)}
 
 
@@ -67,7 +67,7 @@ def follow_order(obj: GameDayObject, day: str, log: GameDayLog, locks: DayLocks)
     """Read a command from a GameDay resource's annotation, send it to the running game day, and return the response.
 
     Raises:
-        LedgerError: the ledger cannot be used.
+        LedgerError: the ledger cannot be read or written.
     """
     word, _, token = obj.order.partition("/")
     meant, _, turn = token.partition(".")

@@ -74,7 +74,7 @@ def outlook_of(obj: GameDayObject, known: Known, last: Start | None, past: Statu
     the resulting status.
 
     The resource's own ``status`` field never triggers a start. However, if that field shows that the game day has
-    already run, it prevents a repeat even after the ledger is lost.
+    already run, the game day is not repeated, even if the ledger has been lost.
     """
     spec, before = known.spec, status_in(obj)
     if last is None and before.day:

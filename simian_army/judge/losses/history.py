@@ -16,8 +16,8 @@ from simian_army.judge.model import Verdict
 MOST_ENTRIES = 100
 """The maximum number of stored comparisons.
 
-A longer history would be too imprecise to be useful: the confidence interval for 100 combined comparisons is already 10
-times as wide as for one.
+Each comparison adds uncertainty to the combined result, so a longer history would not be useful. With 100 comparisons,
+the confidence interval is already 10 times as wide as with one.
 """
 
 MOST_CHANGES = 100_000

@@ -62,7 +62,7 @@ class HistoryFile(Value):
         self._change(lambda history: history.with_good(release))
 
     def _change(self, change: Callable[[History], History]) -> None:
-        """Update the file while holding a lock on its directory, so that concurrent commands lose no updates."""
+        """Update the file while holding a lock on its directory, so that concurrent updates are not lost."""
         path = self.path.resolve()  # preserves a symbolic link
         try:
             path.parent.mkdir(parents=True, exist_ok=True)

@@ -66,8 +66,9 @@ def name_releases(groups: tuple[str, str], naming: Naming, history: History, *, 
     The names normally come from ``groups``, the values used to query each release's metrics, such as ``("v2", "v1")``.
     The user can override them with ``naming.release`` (new) and ``naming.previous`` (old).
 
-    If ``naming.release`` is set, or ``groups`` has a generic value such as ``canary``, the old release defaults to the
-    one left running after the last comparison. If the new release has no name, one is generated, such as ``release-3``.
+    If ``naming.release`` is set, or ``groups`` has a generic value such as ``canary``, the old release is assumed by
+    default to be the one that stayed deployed after the last comparison. If the new release has no name, one is
+    generated, such as ``release-3``.
 
     Set ``is_repeated`` if the new release is the same one that the last comparison measured.
     """
@@ -119,7 +120,10 @@ def has_role(groups: tuple[str, str]) -> bool:
 
 
 def _in_full(name: str, known: Sequence[str]) -> str:
-    """Expand a shortened name, such as an abbreviated commit hash. Any other name is returned unchanged."""
+    """Expand a shortened release name, such as an abbreviated commit hash, to its full name in ``known``.
+
+    If there is no match, return ``name`` unchanged.
+    """
     return name if name in known else next((each for each in reversed(known) if release_text(each) == name), name)
 
 

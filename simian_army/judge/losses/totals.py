@@ -214,7 +214,7 @@ def _known(metric: Metric, chain: Chain) -> Sequence[Entry]:
 
 
 def _sums(metric: Metric, entries: Sequence[Entry]) -> list[_Sum]:
-    """Add up how much worse the metric got from release to release. Return the running total after each entry."""
+    """Return the metric's cumulative regression after each release in ``entries``."""
     sign = 1 if metric.worse == "higher" else -1
     total = below = above = 0.0
     sums = []

@@ -60,10 +60,10 @@ _YEAR_FIRST = re.compile(r"^([0-9]{4})/([0-9]{2})/([0-9]{2})")
 
 
 def parse_time(text: str) -> float:
-    """Parse a timestamp and return it as Unix time. A time without a zone is taken as UTC.
+    """Parse a timestamp and return it as Unix time. The time zone defaults to UTC.
 
     Raises:
-        ValueError: the text is not a time, or the order of its day and month is ambiguous.
+        ValueError: ``text`` is not a valid timestamp, or the order of its day and month is ambiguous.
     """
     if is_number(text) and math.isfinite(seconds := float(text)):
         while abs(seconds) >= MAX_SECONDS:
@@ -80,9 +80,12 @@ def parse_time(text: str) -> float:
 
 
 def parse_quantity(text: str, name: str, decimal_mark: str) -> tuple[float, Unit]:
-    """Return the number and the unit in a cell of the column ``name``; NaN for an empty cell.
+    """Parse a table cell into a number and a unit.
 
-    ``decimal_mark`` decides what ``1,234`` and ``1.234`` mean. It is empty if the file's decimal separator is unknown.
+    An empty cell is parsed as NaN. ``name`` is the column name, for error messages.
+
+    ``decimal_mark`` is the file's decimal separator, or an empty string if unknown. It is used to interpret ambiguous
+    values such as ``1,234`` and ``1.234``.
 
     Raises:
         ValueError: the text is not a number, is ambiguous, or has an unknown unit.

@@ -54,7 +54,7 @@ class CloudWatchMetrics(Value):
         """Read every metric for each group of resources, and return the group's average as a time series.
 
         Raises:
-            Forbidden, PlatformError: the response is missing or incomplete.
+            Forbidden, PlatformError: CloudWatch denied access, the request failed, or the response was incomplete.
         """
         client = self._client(groups[0].scope)
         wanted = [_metric_of(metric, name) for group in groups for metric in self.metrics for name in group.names]
@@ -66,7 +66,7 @@ class CloudWatchMetrics(Value):
         ]
 
     def find_counter(self, query: int) -> str:
-        """Return an empty string, because the check for counters used without ``rate()`` is Prometheus-specific."""
+        """Return an empty string, because only Prometheus needs the check for counters used without ``rate()``."""
         del query
         return ""
 
@@ -91,7 +91,7 @@ def metric_named(name: str, dimensions: Mapping[str, str], statistic: str) -> Me
     """Return the CloudWatch metric with this name, which has the form ``NAMESPACE/NAME``.
 
     Raises:
-        UsageError: the name has another format.
+        UsageError: the name is not in that format.
     """
     namespace, _, own = name.rpartition("/")
     if not namespace or not own:
@@ -103,7 +103,7 @@ def read_cloudwatch(client: RegionClient, metrics: Sequence[Metric], buckets: Bu
     """Return one series per metric, with a value for each bucket, or None where there is no data.
 
     Raises:
-        Forbidden, PlatformError: the response is missing or incomplete.
+        Forbidden, PlatformError: the CloudWatch request was denied or failed, or its response is incomplete.
     """
     found: list[Series] = []
     for start in range(0, len(metrics), MOST_QUERIES):

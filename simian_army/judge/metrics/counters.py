@@ -50,7 +50,7 @@ def refuse_counter(
     the values are ambiguous, ``find_counter`` is called to look up the metric's type on the server.
 
     Raises:
-        UsageError: the metric looks like a counter in both series.
+        UsageError: the metric looks like a counter in both the ``affected`` and ``unaffected`` series.
     """
     groups = (affected, unaffected)
     if not all(_rises(values) >= FEWEST for values in groups):

@@ -1,4 +1,4 @@
-"""Align the metrics of two CSV or JSON files, so that they have the same names, units and time buckets."""
+"""Align the metrics from two CSV or JSON files, so that they have the same names, units and time buckets."""
 
 from __future__ import annotations
 
@@ -42,7 +42,8 @@ def read_files(affected: Path, unaffected: Path) -> FileSeries:
     Files that cover different periods are aligned at their first samples.
 
     Raises:
-        UsageError: a file cannot be used.
+        UsageError: a file is unreadable or invalid, or the files cannot be compared, for example because they have no
+            metrics in common.
     """
     tables = read_table(affected), read_table(unaffected)
     groups = _match_names(*tables)

@@ -89,7 +89,10 @@ def refuse_overlap(first: str, second: str, names: Iterable[str]) -> None:
 
 
 def _shared_values(one: tuple[str, str], other: tuple[str, str], likely: Iterable[str]) -> Iterator[str]:
-    """Yield label values that satisfy two matchers, each given as an operator and a quoted string."""
+    """Yield example label values that match both PromQL regex matchers.
+
+    Each matcher is a tuple of an operator and a quoted pattern. The values in ``likely`` are tried first.
+    """
     if (one[0], other[0]) != ("=~", "=~"):
         return
     patterns = [text[1:-1].replace("\\\\", "\\") for _, text in (one, other)]

@@ -51,7 +51,10 @@ _decoder = msgspec.json.Decoder(_Response)
 _metadata_decoder = msgspec.json.Decoder(_Metadata)
 
 _PART = re.compile(r"(.+)_(?:bucket|count|sum)")
-"""Matches a counter that belongs to a histogram or summary. Prometheus stores the type only under the base name."""
+"""Matches the name of a histogram's or summary's ``_bucket``, ``_count`` or ``_sum`` series.
+
+Prometheus stores the metric's type only under the name without the suffix.
+"""
 
 
 class PrometheusMetrics(Value):
@@ -130,7 +133,7 @@ def read_prometheus(server: ProbeServer, query: str, buckets: Buckets) -> ByLabe
 
 
 def parse_saved_response(file: str, text: str) -> dict[str, list[tuple[float, str]]]:
-    """Return the samples of each series in a saved response to a range query.
+    """Parse a saved Prometheus range query response, and return the samples for each series.
 
     If there is only one series, it is keyed by metric name alone, because labels usually differ between releases.
 

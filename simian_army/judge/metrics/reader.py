@@ -14,7 +14,10 @@ from simian_army.judge.metrics.series import Buckets, ByLabels, Pair, pairs
 from simian_army.judge.model import Series
 
 RETRIES = 2
-"""A failed query is retried until this many samples are overdue. Those samples are then recorded as missing."""
+"""The number of sampling intervals after which we stop retrying a failing metrics query.
+
+The samples for those intervals are then recorded as missing.
+"""
 
 Sample: TypeAlias = tuple[float, Series, Series]
 """The metric values for one time interval, as ``(Unix start time, affected, unaffected)``.
@@ -87,7 +90,10 @@ class SampleReader(Struct):
         return list(self._samples(found, buckets))
 
     def read_new(self, groups: Sequence[Members], end: float) -> list[Sample]:
-        """Return the new samples for all complete intervals up to ``end``. Values are None if queries keep failing."""
+        """Return the new samples for all complete intervals up to ``end``.
+
+        If the queries fail repeatedly, return samples whose values are all None.
+        """
         count = int((end - self.next) // self.every)
         if count < 1:
             return []

@@ -1,4 +1,7 @@
-"""Read the metrics of two concurrently running releases from Prometheus or files. See also cloudwatch.py."""
+"""Read metrics for two concurrently running releases from Prometheus or files.
+
+For CloudWatch, see ``cloudwatch.py``.
+"""
 
 from __future__ import annotations
 
@@ -95,7 +98,7 @@ class Measured(Value):
 
 
 def _first_sample(series: Series) -> int:
-    """Return the index of the first sample that has data; 0 if none has."""
+    """Return the index of the first sample that has data, or 0 if there is none."""
     return next((number for number, value in enumerate(series) if value is not None), 0)
 
 

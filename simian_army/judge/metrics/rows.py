@@ -34,7 +34,7 @@ _TIME_DECORATION = re.compile(r"\((utc|s|ms)\)|[\W_]")
 
 
 class Row(NamedTuple):
-    """The cells of a row by column name. ``place`` locates the row for error messages."""
+    """A row's cells, keyed by column name. ``place`` locates the row for error messages."""
 
     place: str
     cells: Mapping[str, str]

@@ -76,9 +76,9 @@ class Pair(Value):
         return queries[self.query] + (self.labels or "")
 
     def pick(self, found: Sequence[ByLabels], count: int, missing: Sequence[float | None] = ()) -> Series:
-        """Extract this series from the query results in ``found``, and return its ``count`` values.
+        """Extract this series from the query results in ``found``, as a list of length ``count``.
 
-        ``missing`` holds, for each query, the value to fill gaps with.
+        ``missing`` holds each query's default value for missing data points.
 
         Raises:
             UsageError: a single series is expected, but the query returned several and has no ``missing`` value.

@@ -22,7 +22,7 @@ Rows that have the same timestamp but come from different pods or hosts are aver
 """
 
 METRIC_NAMES = ("metric", "metric_name", "__name__", "series", "query")
-"""The headers of text columns that hold each row's metric name."""
+"""Header names that identify a column as containing metric names."""
 
 _VALUE = re.compile(r"[^\w]{0,3}([0-9]|(true|false|yes|no|inf|infinity)$)", re.IGNORECASE)
 """Matches a cell that looks like a number or a boolean.
@@ -51,7 +51,7 @@ class Table(Value):
 
 
 def read_table(file: Path) -> Table:
-    """Read a file with one column per metric. Without a time column, rows are taken to be one second apart.
+    """Read a file with one column per metric. If it has no time column, assume one row per second.
 
     Raises:
         UsageError: the file cannot be read, or a cell is invalid or ambiguous.
@@ -76,7 +76,7 @@ def read_table(file: Path) -> Table:
 
 
 def _times(rows: Sequence[Row]) -> list[tuple[float, Sequence[str]]]:
-    """Return the time of each row, and the columns from which the times were read."""
+    """Return each row's timestamp, paired with the columns it was read from."""
     unnamed = _unnamed_time_column(rows)
     known: dict[tuple[str, ...], list[str]] = {}
     times: list[tuple[float, Sequence[str]]] = []
@@ -119,7 +119,7 @@ def _is_text(name: str, cells: Sequence[str]) -> bool:
 
 
 def _reject_mixed_series(name: str, column: Sequence[tuple[str, float, str]]) -> None:
-    """Raise UsageError if a text column shows that the rows belong to several different series.
+    """Raise ``UsageError`` if a text column shows that the rows belong to several different series.
 
     Averaging such rows, for example a latency and a request count, would give a meaningless result.
     """
@@ -153,7 +153,8 @@ def _decimal_mark(cell: str, proven: set[str], separator: str) -> str:
     """Return the decimal separator to assume for an ambiguous cell such as ``1,234``, or an empty string if unknown.
 
     ``proven`` holds the decimal separators found in unambiguous cells. If there is exactly one, return it. Otherwise,
-    assume a comma in semicolon-delimited files and a point in other files, but only if the cell has that character.
+    assume a comma for semicolon-delimited files and a dot for all others. If the cell does not contain the assumed
+    separator, the result is empty.
     """
     if len(proven) == 1:
         return next(iter(proven))

@@ -28,11 +28,12 @@ LONGEST_MESSAGE = 1024
 LONGEST_COMMAND = 640
 """The longest repair command to include in an Event's message, in bytes.
 
-A command that names many nodes can exceed this. It is never truncated; the Event points to `simian status` instead.
+A command that names many nodes can exceed this limit. Instead of truncating the command, the Event refers the user to
+`simian status`.
 """
 
 NEWS = frozenset({Phase.INJECTED, Phase.REVERTED, Phase.CLOSED, Phase.STUCK, Phase.UNKNOWN})
-"""The fault phases that produce an Event."""
+"""The fault phases that are reported as Kubernetes Events."""
 
 
 def events_of_run(fleet: str, run: Sequence[AuditEvent], new: Iterable[AuditEvent]) -> Iterator[ObjectEvent]:
@@ -107,7 +108,7 @@ class _News(Value):
 
 
 def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> tuple[str, str]:
-    """Return an Event's reason and message for these faults."""
+    """Return the ``reason`` and ``message`` fields for a Kubernetes Event about these faults."""
     fault = faults[0]
     what = f"{fault.kind} on {join_first([each.name for each in faults], 3)}"
     match event.phase:
@@ -138,7 +139,7 @@ def _detail(event: AuditEvent, target: ObjectReference) -> str:
 
 
 def _repair(stuck: AuditEvent, target: ObjectReference) -> tuple[str, str]:
-    """Return an instruction and a command for repairing a fault that could not be reverted."""
+    """Return an instruction and a command for cleaning up after a fault that could not be reverted."""
     instruction, command = RevertFailure.from_data(EndData.of(stuck)).repair(target.kind, target.namespace, target.name)
     if command and len(command.encode()) <= LONGEST_COMMAND:
         return instruction, without_context(command)

@@ -1,4 +1,4 @@
-"""Write Kubernetes Events about faults. A background thread does this, so that no injection or revert is delayed."""
+"""Write Kubernetes Events about faults in a background thread, to avoid delaying injections and reverts."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class EventWriter(Struct):
 
     Writes that the API server rejects are logged only once per namespace.
 
-    ``read_run`` returns a run's ledger events so far; ``write`` writes one Event, or raises a SimianError.
+    ``read_run`` returns a run's ledger events so far; ``write`` writes one Event, or raises ``SimianError``.
     """
 
     fleet: str

@@ -26,7 +26,7 @@ IDLE_WAIT = 60.0  # seconds after which an idle thread checks its queue again
 
 
 class Subscription(Value):
-    """One entry of ``notices`` in the configuration: a notifier and the events that it subscribes to.
+    """One entry in the ``notices`` setting: a notifier and the events that it subscribes to.
 
     ``phases`` are the event types to send, such as INJECTED. ``owners`` is an optional list of patterns that limits
     notifications to targets with a matching owner.
@@ -117,7 +117,7 @@ class Channel(Struct):
 
     Args:
         name: the notifier's name in the log.
-        count: called with the result of each notification: sent, retried, failed or dropped.
+        count: called with the result of each notification: ``sent``, ``retried``, ``failed`` or ``dropped``.
         mask: removes secrets from an error message.
         timeout: the time limit for one attempt, in seconds.
     """

@@ -183,7 +183,7 @@ def logins(settings: AwsSettings, clock: Clock) -> tuple[Login, ...]:
     """Return a login for each account in ``settings``, without connecting.
 
     Raises:
-        ConfigError: the settings cannot be used.
+        ConfigError: the AWS settings are invalid.
     """
     settings.check()
 

@@ -145,7 +145,7 @@ class Checks(Value):
 def reads_for(selectors: Sequence[Selector]) -> Mapping[str, Mapping[str, Any]]:
     """Return the IAM read actions that are needed to find these selectors' targets and any leftover faults.
 
-    Each action is mapped to the parameters of a cheap request that tests it.
+    Each action is mapped to the parameters of a cheap API request that checks whether the action is allowed.
     """
     reads: dict[str, Mapping[str, Any]] = dict(
         zip(READ_PERMISSIONS, ({"MaxResults": 5}, {"MaxRecords": 1}), strict=True)

@@ -76,7 +76,7 @@ class RegionClient(Value):
         """Send a mutating request exactly once, and return the response.
 
         Raises:
-            Refused, Forbidden, Gone, PlatformError: nothing was changed.
+            Refused, Forbidden, Gone, PlatformError: the request failed and had no effect.
             Unknown: the request was sent, but its effect is unknown.
         """
         client, call = self._prepare(service, operation, params, act=True)

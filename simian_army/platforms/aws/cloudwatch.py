@@ -21,7 +21,7 @@ LOOK_BACK = timedelta(minutes=5)
 
 
 class Metric(Value):
-    """A CloudWatch metric. ``statistic`` is ``Average``, ``Sum``, ``p99`` and so on."""
+    """A CloudWatch metric and the statistic to query, such as ``Average``, ``Sum`` or ``p99``."""
 
     namespace: str
     name: str
@@ -38,7 +38,7 @@ class MetricReader(Value):
         """Return the metric's latest value in the last 5 minutes, or None. ``scopes`` must match exactly one region.
 
         Raises:
-            Forbidden, PlatformError: the metric cannot be read, or ``scopes`` matches no region or several.
+            Forbidden, PlatformError: the metric cannot be read, or ``scopes`` does not match exactly one region.
         """
         wanted = Scopes((tuple(scopes),))
         clients = [client for client in self.lists.region_clients() if client.scope in wanted]

@@ -146,7 +146,10 @@ def service_of(task: Json) -> str:
 
 
 def count_wanted(service: Json) -> int:
-    """Return a service's desired number of tasks. With task sets, this is the total of all non-draining sets."""
+    """Return an ECS service's desired task count.
+
+    If the service uses task sets, sum the desired counts of those that are not draining.
+    """
     sets = [each for each in service.get("taskSets") or () if each.get("status") != "DRAINING"]
     return sum(int(each["computedDesiredCount"]) for each in sets) if sets else int(service["desiredCount"])
 

@@ -202,7 +202,10 @@ def tags_of(raw: Any) -> dict[str, str]:
 
 
 class Storage(Value):
-    """Determines how stopping an instance affects its disks. Instance types are cached. Thread-safe."""
+    """Determines how stopping an EC2 instance affects its disks.
+
+    This class is thread-safe, and caches its instance type lookups.
+    """
 
     _types: dict[str, bool] = field(default_factory=dict)
 
@@ -210,7 +213,7 @@ class Storage(Value):
         """Return whether an instance type has instance store volumes, which are erased when the instance stops.
 
         Raises:
-            Forbidden, PlatformError: the type cannot be read.
+            Forbidden, PlatformError: the ``DescribeInstanceTypes`` request was denied or failed.
         """
         if instance_type not in self._types:
             found = region_client.read("ec2", "DescribeInstanceTypes", InstanceTypes=[instance_type])["InstanceTypes"]

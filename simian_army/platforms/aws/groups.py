@@ -30,7 +30,7 @@ class Arn(NamedTuple):
 
 
 def instance_arn(partition: str, scope: str, name: str) -> str:
-    """Return the ARN of an instance; ``scope`` is account/region."""
+    """Return an instance's ARN. ``scope`` has the form ``account/region``."""
     account, _, region = scope.partition("/")
     return f"arn:{partition}:ec2:{region}:{account}:instance/{name}"
 

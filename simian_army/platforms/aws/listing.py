@@ -53,7 +53,10 @@ class AwsLists(Struct):
         )
 
     def each(self, work: Callable[[RegionClient], Iterable[T]], region_clients: Sequence[RegionClient]) -> list[T]:
-        """Call ``work`` concurrently for each client, and concatenate the results. The first error is raised."""
+        """Call ``work`` concurrently for each client, and concatenate the results.
+
+        If any calls fail, raise the error from the first failing client in ``region_clients``.
+        """
         with ThreadPoolExecutor(MAX_REGIONS, "aws") as pool:
             return [item for items in pool.map(work, region_clients) for item in items]
 

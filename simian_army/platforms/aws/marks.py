@@ -12,7 +12,7 @@ from simian_army.core.errors import Refused
 from simian_army.core.model import Mark
 
 MAX_TAGS = 10
-"""The maximum number of tags across which a mark (the signed record of an active fault) may be split."""
+"""The maximum number of tags used to store one mark (the signed record of an active fault)."""
 
 AWS_LIMIT = 50
 """The maximum number of tags on an AWS resource, not counting AWS's own ``aws:`` tags."""

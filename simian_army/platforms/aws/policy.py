@@ -122,7 +122,7 @@ def policy(statements: Iterable[Statement]) -> dict[str, Any]:
 
 
 def size_of(document: Mapping[str, Any]) -> int:
-    """Return the size of a policy as IAM counts it."""
+    """Return the number of characters in a policy that count towards IAM's size limit."""
     return len(json.dumps(document, separators=(",", ":")))
 
 

@@ -87,7 +87,7 @@ class DryRunSucceeded(PlatformError):
 
 
 def error_of(call: Call, error: Exception) -> SimianError:
-    """Translate a botocore exception into a SimianError."""
+    """Translate a botocore exception into a ``SimianError``."""
     if isinstance(error, SimianError):
         return error  # the credentials could not be renewed, so nothing was sent
     if isinstance(error, ClientError):

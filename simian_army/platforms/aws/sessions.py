@@ -42,7 +42,7 @@ def loader(settings: AwsSettings) -> Load:
     """Return a function that loads the configured credentials. The embedded AWS simulator gets fake credentials.
 
     Raises:
-        ConfigError: there is no such profile, or its files cannot be read.
+        ConfigError: the configured AWS profile does not exist, or the AWS configuration files cannot be read.
     """
     if settings.embedded:
         return lambda: Credentials("embedded", "embedded")

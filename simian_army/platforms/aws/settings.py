@@ -24,7 +24,7 @@ class AwsSettings:
     - ``endpoint``: a URL to use for every service.
     - ``embedded``: if true, send fake credentials, and ignore profiles and the environment.
     - ``group_tag``: the tag used to group instances that are not in an Auto Scaling group.
-    - ``page_size``: the number of objects per page of a list.
+    - ``page_size``: the page size for list requests.
     - ``connect``, ``timeout``: the connect and read timeouts of each request, in seconds.
     - ``min_size``: if true, faults must not take an Auto Scaling group below its MinSize.
     - ``marked``: the kinds of target to search for marks (signed records of active faults), based on the configured

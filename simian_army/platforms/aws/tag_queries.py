@@ -1,4 +1,7 @@
-"""Parse tag queries (`app=shop,tier in (a,b)`). AWS applies part of a query, and the rest is checked locally."""
+"""Parse tag queries, such as ``app=shop,tier in (a,b)``.
+
+AWS evaluates part of each query as a server-side filter, and the rest is evaluated locally.
+"""
 
 from __future__ import annotations
 

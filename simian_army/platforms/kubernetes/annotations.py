@@ -20,7 +20,7 @@ from simian_army.platforms.kubernetes.request import Call
 
 
 class ManagedFields(Struct, rename="camel"):
-    """An entry of ``managedFields``: who wrote which fields, and when."""
+    """An entry in ``managedFields``: who wrote which fields, and when."""
 
     manager: str = "an unknown user"
     time: Annotated[datetime, msgspec.Meta(tz=True)] | None = None

@@ -54,10 +54,13 @@ QUANTITIES = frozenset(
 """Fields that hold a quantity, such as ``500m``. The schema declares them as strings, but they also accept numbers."""
 
 NUMBER_OR_NAME = frozenset({"maxSurge", "maxUnavailable", "minAvailable", "port", "targetPort"})
-"""IntOrString fields, which accept an integer or a string such as ``http`` or ``25%``. They have no schema type."""
+"""The ``IntOrString`` fields, which accept an integer or a string such as ``http`` or ``25%``.
+
+The schema declares these fields only as ``object``.
+"""
 
 MAY_LACK = frozenset({"preference", "seconds", "value"})
-"""Fields that the schema requires, but that an API server defaults to empty or 0."""
+"""Fields that the schema requires but that may be omitted, because the API server fills in an empty value or 0."""
 
 SCALARS: Mapping[str, tuple[Any, str]] = {
     "bool": (bool, "true or false"),

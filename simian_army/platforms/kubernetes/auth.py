@@ -79,7 +79,9 @@ def _mistake(problem: str, hint: str) -> ConfigError:
 
 
 def context_access(context: Context, clock: Clock, timeout: float) -> Access:
-    """Return a context's server and credentials. An exec plugin's time limit is three times ``timeout``.
+    """Return the API server address and credentials for a kubeconfig context.
+
+    If the context uses an exec plugin, its first run may take up to ``3 * timeout`` seconds.
 
     Raises:
         OSError, ValueError: a kubeconfig entry cannot be used.

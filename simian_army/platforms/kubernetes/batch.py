@@ -41,7 +41,7 @@ def list_objects(
     """Return all matching objects of a cluster-scoped kind, by uid.
 
     Raises:
-        PlatformError: the list is not complete.
+        PlatformError: the complete list could not be fetched.
     """
     selectors = [("labelSelector", labels), ("fieldSelector", ",".join(f"{key}={value}" for key, value in fields))]
     call = replace(Call("list", find_kind(kind)), query=tuple((key, value) for key, value in selectors if value))
@@ -64,7 +64,7 @@ def evict_pods(
 ) -> list[SimianError | None]:
     """Evict pods, without retries, as long as ``may_send`` returns True.
 
-    Each result is the pod's error, or None if its eviction succeeded.
+    Return one item per pod: None if the pod was evicted, or an error if its eviction failed or was skipped.
     """
 
     def send(pod: Target) -> bool:

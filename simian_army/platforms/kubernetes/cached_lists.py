@@ -32,7 +32,7 @@ class CachedLists(Struct):
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def read(self, kinds: Sequence[str], scope: str) -> dict[str, Objects]:
-        """Return the objects of each kind in one namespace, or in all if ``scope`` is empty."""
+        """Return the objects of each kind in the namespace ``scope``, or in all namespaces if ``scope`` is empty."""
         clock = self.lists.client.clock
         with self._lock:
             oldest = clock.monotonic() - KEPT

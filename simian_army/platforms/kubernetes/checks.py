@@ -71,7 +71,10 @@ class Checks(Value):
                     yield Evidence(holds=False, detail=f"namespace {name} does not exist: {fix}")
 
     def _is_missing(self, namespace: str) -> bool:
-        """Return True if the namespace definitely does not exist. Read errors are reported by the permission checks."""
+        """Return True if the API server confirms that the namespace does not exist.
+
+        Return False on any other error, which the permission checks report separately.
+        """
         try:
             self.client.read(Call("get", NAMESPACE, name=namespace, partial=True))
         except Gone:
@@ -130,7 +133,7 @@ class Checks(Value):
         return Evidence(holds=False, detail=f"neither {names} is installed, so there are no policy reports; {fix}")
 
     def game_days(self) -> Evidence:
-        """Check that the GameDay custom resource is installed."""
+        """Check that the GameDay CRD is installed."""
         name = f"{GAME_DAY.plural}.{GAME_DAY.group}"
         if self._is_installed(GAME_DAY):
             return Evidence(holds=True, detail=f"the CRD {name} is installed")

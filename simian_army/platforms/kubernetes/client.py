@@ -84,8 +84,9 @@ class KubernetesClient:
     def read(self, call: Call, started: Started | None = None) -> bytes:
         """Return the body of a successful response, retrying while the server is unreachable or overloaded.
 
-        Retries respect the server's Retry-After header. If the total wait would be too long, the call fails immediately
-        instead. The limit is ``self.timeout`` seconds for a list, and ``QUICK`` seconds for other reads.
+        Retries respect the server's ``Retry-After`` header. The total wait between attempts is limited to
+        ``self.timeout`` seconds for list requests, and ``QUICK`` seconds for other reads. If the next wait would exceed
+        that limit, the call fails immediately.
 
         Raises:
             Forbidden, Gone, PlatformError: the last attempt failed.
@@ -111,7 +112,8 @@ class KubernetesClient:
         """Send a request without retries, and return the body of a successful response.
 
         Raises:
-            Refused, Forbidden, Gone, Conflict, PlatformError: nothing was changed.
+            Refused, Forbidden, Gone, Conflict, PlatformError: the request failed without changing anything in the
+                cluster.
             Unknown: the request was sent, but its result is unknown.
         """
         if call.verb == "create" and not call.sub:
@@ -141,7 +143,7 @@ class KubernetesClient:
         """Read an object, or return None if it does not exist. With ``retry=False``, the request is sent only once.
 
         Raises:
-            Forbidden, PlatformError: the last attempt failed.
+            Forbidden, PlatformError: the request was denied, or still failed after any retries.
         """
         try:
             return decode_object(self.host, call, self.read(call) if retry else self.act(call))

@@ -27,7 +27,10 @@ CONNECT_TIMEOUT = 5.0
 """The timeout in seconds for each step of establishing a connection."""
 
 _KEEP_ALIVE = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 9}
-"""TCP keepalive options that detect a dead connection, as in kubectl. Each operating system supports only some."""
+"""TCP keepalive options for detecting dead connections, as in kubectl.
+
+Not every option is available on every operating system.
+"""
 
 SOCKET_OPTIONS = [
     (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
@@ -95,7 +98,7 @@ def open_session(access: Access) -> Session:
     """Create the connection pool without connecting.
 
     Raises:
-        OSError, ValueError: a certificate or the proxy cannot be used.
+        OSError, ValueError: a certificate cannot be loaded, or the server or proxy URL is invalid.
     """
 
     def authorize() -> tuple[Header, ...]:
@@ -169,16 +172,16 @@ class Message(Value):
 class Connections:
     """A pool of HTTP connections to one API server, either direct or through a proxy.
 
-    The pool uses http.client because urllib3 does not expose its sockets. Running a command in a container needs a raw
-    socket for its WebSocket, with the same proxy and TLS settings as other requests. Avoiding urllib3 also saves 0.02 s
-    at start-up.
+    The pool uses ``http.client`` because urllib3 does not expose its sockets. Running a command in a container needs a
+    raw socket for its WebSocket, with the same proxy and TLS settings as other requests. Avoiding urllib3 also saves
+    0.02 s at start-up.
     """
 
     def __init__(self, url: str, tls: ssl.SSLContext | None = None, server_name: str = "", proxy: str = "") -> None:
         """Create an empty pool. ``server_name`` overrides the host name that the server's certificate must match.
 
         Raises:
-            ValueError: the port or the proxy cannot be used.
+            ValueError: ``url`` has an invalid port, or ``proxy`` is not a supported proxy URL.
         """
         self._idle: list[HTTPConnection] = []
         self._is_closed = False

@@ -14,7 +14,7 @@ from simian_army.platforms.kubernetes.kinds import KINDS, Kind
 from simian_army.platforms.kubernetes.request import Call
 
 KEPT = 30.0
-"""Seconds for which the list of API groups is cached."""
+"""How long to cache the list of API groups, in seconds."""
 
 
 class Catalog(Struct):

@@ -15,8 +15,8 @@ _SHOWN = 200
 _DENIED = re.compile(r"is forbidden: (?!User |$)|denied (the )?request")
 """Matches the error message when admission control (a quota, limit, policy or webhook) rejects an object.
 
-Such a response has status 400, 403 or 422. RBAC denials do not match: their "is forbidden:" is followed by "User" or,
-for an exec request, by nothing.
+Such a response has status 400, 403 or 422. RBAC denials do not match, because in those messages ``is forbidden:`` is
+followed by ``User`` or, for an exec request, ends the message.
 """
 
 _ANONYMOUS = 'User "system:anonymous"'
@@ -39,7 +39,7 @@ def decode_object(host: str, call: Call, body: bytes) -> dict[str, Any]:
 
 
 def strange(host: str, call: Call, body: bytes, why: str) -> PlatformError:
-    """Return the error for a response that did not come from an API server."""
+    """Return the error for a response that is not a valid Kubernetes API response."""
     shown = body[:80].decode(errors="replace")
     return PlatformError(f"{host}: {call}: not a Kubernetes API response ({why}): {shown!r}; is the URL correct?")
 

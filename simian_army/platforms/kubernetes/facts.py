@@ -105,7 +105,7 @@ def ready(obj: Json) -> bool:
 
 
 def at(obj: Json, path: str) -> Any:
-    """Return the value at a dotted path; None if it is not set."""
+    """Return the value at a dotted path, or None if it is not set."""
     value: Any = obj
     for part in path.split("."):
         value = value.get(part) if isinstance(value, dict) else None

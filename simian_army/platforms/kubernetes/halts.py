@@ -49,7 +49,8 @@ class HaltAnnotations(Value):
     A halt's author and time come from the object's ``managedFields``, so the author is a client name such as
     ``kubectl-annotate``, not a user name. If ``confined`` lists namespaces, only those are read, with one request each.
 
-    Raises (every method): Forbidden, PlatformError.
+    Any method that calls the API server may raise ``Forbidden`` or ``PlatformError``. Methods that write may also raise
+    ``Refused``.
     """
 
     client: KubernetesClient

@@ -21,7 +21,7 @@ from simian_army.platforms.kubernetes.request import Call
 from simian_army.platforms.kubernetes.subjects import subject_facts
 
 AT_REST = frozenset({"NewReplicaSetAvailable", "DeploymentPaused"})
-"""No rollout is in progress if a Deployment's ``Progressing`` condition has one of these ``reason`` values."""
+"""The reasons in a Deployment's ``Progressing`` condition that indicate that no rollout is in progress."""
 
 
 def motion(kind: str, workload: Json) -> str:

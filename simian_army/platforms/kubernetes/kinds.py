@@ -25,7 +25,10 @@ class Kind(Value):
     optional: bool = False
 
     def path(self, scope: str = "", name: str = "", sub: str = "") -> str:
-        """Return the path of a list, an object or its subresource. An empty ``scope`` means all namespaces."""
+        """Return the API path for a collection, an object or a subresource.
+
+        An empty ``scope`` means all namespaces.
+        """
         root = f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
         middle = f"/namespaces/{quote(scope, safe='')}" if self.namespaced and scope else ""
         tail = "".join(f"/{quote(part, safe='')}" for part in (name, sub) if part)

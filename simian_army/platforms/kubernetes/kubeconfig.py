@@ -1,4 +1,4 @@
-"""Read a context from kubeconfig files, which are merged as kubectl merges them."""
+"""Read a context from kubeconfig files, merging them the way kubectl does."""
 
 from __future__ import annotations
 
@@ -158,7 +158,7 @@ def _convert(entry: Entry, kind: type[T]) -> T:
 
 
 def impersonation_headers(user: User) -> tuple[Header, ...]:
-    """Return the headers that impersonate the user named by ``as``.
+    """Return the HTTP headers for impersonating the user named in the kubeconfig's ``as`` field.
 
     Raises:
         ValueError: a group, uid or extra field is set, but there is no user to impersonate.

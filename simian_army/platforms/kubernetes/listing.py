@@ -130,7 +130,7 @@ class ObjectLists:
         Objects that cannot be parsed are skipped and counted, and their names are logged.
 
         Raises:
-            Forbidden, PlatformError: the list is not complete.
+            Forbidden, PlatformError: the complete list could not be fetched.
         """
         return self.collect(call, lambda entry: entry)
 

@@ -42,8 +42,8 @@ def remove_mark(obj: Json, mark: Mark, genuine: Callable[[Mark], bool] = lambda 
     """Return the JSON Patch operations that remove a fault's mark (its label and annotations) from an object.
 
     The list is empty if the object is unmarked, or if its mark belongs to another fleet or another run. Two kinds of
-    invalid mark are removed regardless: one that cannot be parsed, and one that names this fleet but fails the
-    signature check ``genuine``.
+    invalid mark are removed regardless: one that cannot be parsed, and one that names this fleet but has an invalid
+    signature according to the ``genuine`` callback.
     """
     text = marks.mark_text(obj)
     present = marks.from_text(text) if text is not None else None

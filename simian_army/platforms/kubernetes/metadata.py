@@ -19,7 +19,7 @@ Name = Annotated[str, msgspec.Meta(min_length=1)]
 
 
 class OwnerRef(Struct, gc=False, frozen=True, rename="camel"):
-    """An entry of ``ownerReferences``."""
+    """An entry in ``ownerReferences``."""
 
     api_version: Name
     kind: Name
@@ -85,7 +85,10 @@ class _RawList(Struct, gc=False):
 
 
 class Page(Struct, gc=False):
-    """A page of a list: the objects, the names of any that cannot be parsed, and the token for the next page."""
+    """One page of a Kubernetes list response.
+
+    It contains the objects, the names of any objects that could not be parsed, and the token for the next page.
+    """
 
     entries: list[Entry]
     unreadable: list[str]

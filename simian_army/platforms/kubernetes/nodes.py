@@ -51,7 +51,7 @@ LABELS = {"zone": "topology.kubernetes.io/zone", "region": "topology.kubernetes.
 
 
 class NodeZones(Struct):
-    """The zones and regions of the nodes of one cluster, cached for a minute. Thread-safe.
+    """A thread-safe cache of each node's zone and region. The cache expires after a minute.
 
     ``wanted`` is true if any guard uses this information. Otherwise, the nodes are never listed.
     """
@@ -168,7 +168,7 @@ class NodeNeeds(Value):
 
 
 class Nodes(Struct):
-    """All nodes of a cluster.
+    """All nodes in a cluster.
 
     The nodes that can run a pod are cached for each set of scheduling requirements, because a cluster may have
     thousands of nodes and thousands of workloads.
@@ -184,7 +184,7 @@ class Nodes(Struct):
         return cls(every, {node.name: node.zone for node in every})
 
     def open_to(self, needs: NodeNeeds, zones: Collection[str]) -> tuple[frozenset[str], frozenset[str]]:
-        """Return the names and the zones of the nodes that can run pods with the scheduling requirements ``needs``.
+        """Return the names and zones of the nodes that satisfy the pods' scheduling requirements (``needs``).
 
         ``zones`` lists the zones in which those pods run now. Pods that have their own volumes cannot move to other
         zones.

@@ -27,7 +27,8 @@ class OwnLease(Value):
 
     It has its own connections, so that slow list requests never delay a renewal.
 
-    Raises (every method): Forbidden, PlatformError; writes may also raise Refused, Conflict and Unknown.
+    Every method may raise ``Forbidden`` or ``PlatformError``. Methods that write may also raise ``Refused``,
+    ``Conflict`` or ``Unknown``.
     """
 
     client: KubernetesClient
@@ -37,7 +38,7 @@ class OwnLease(Value):
         """Load the credentials named in the settings. The connection is opened by the first request.
 
         Raises:
-            ConfigError, PlatformError: the context or URL is missing or unusable.
+            ConfigError, PlatformError: the kubeconfig context or API server URL is missing or unusable.
         """
         return cls(KubernetesClient(partial(login, settings), settings.timeout, clock, settings.own_defaults))
 

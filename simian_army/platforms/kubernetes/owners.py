@@ -88,7 +88,7 @@ class Owners(Struct):
     def prefer_one_list(self, namespaces: int, *, whole: bool = False) -> bool:
         """Return whether to send one cluster-wide list request instead of one request per namespace.
 
-        ``namespaces`` is the number of namespaces needed. Send a single request in any of these cases:
+        ``namespaces`` is the number of namespaces to read. The result is True in any of these cases:
 
         - Many namespaces are needed.
         - We do not know which namespaces the cluster has.

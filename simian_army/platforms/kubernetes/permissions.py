@@ -57,7 +57,7 @@ _LIST_PODS: Permission = ("list", "", "pods", "")
 class PermissionNeeds(Value):
     """The features of a configuration that determine its permissions in one cluster.
 
-    - ``namespaces``: patterns of the configured namespaces.
+    - ``namespaces``: the configured namespace patterns.
     - ``kinds``: the faults that the monkeys may inject; ``finds``: the selectors that they use to find targets.
     - ``floors``: whether guards read PodDisruptionBudgets (``pdb``) and autoscalers (``hpa``).
     - ``webhooks``: whether guards read which Services the API server itself calls.
@@ -71,8 +71,8 @@ class PermissionNeeds(Value):
     - ``policies``: whether guards read the policy reports of other tools.
     - ``game_days``: whether GameDay resources are read.
     - ``exec``: whether faults may run commands in containers.
-    - ``callers``: whether the callers of affected Services are watched; ``search_configmaps``: whether ConfigMaps are
-      also searched to find callers. Faults still run if these permissions are missing.
+    - ``callers``: whether workloads that call affected Services are watched; ``search_configmaps``: whether ConfigMaps
+      are also searched to find callers. Faults still run if these permissions are missing.
     - ``own``: the names of Simian Army's own objects.
     - ``owners``: the API group and resource name of each custom resource that owns workloads.
     """

@@ -67,7 +67,7 @@ DRY_RUN = (("dryRun", "All"),)
 """The query string for a server-side dry run."""
 
 NO_DRY_RUN = "does not support dry run"
-"""The API server's error text for a webhook that cannot be called in a dry run."""
+"""The API server's error text when an admission webhook does not support dry-run requests."""
 
 LONGEST_LOG_LINE = 10_000
 """The maximum number of bytes read from one log line."""
@@ -105,9 +105,11 @@ class Kubernetes(Value):
         clock: Clock | None = None,
         time_left: Callable[[], float] = lambda: float("inf"),
     ) -> Kubernetes:
-        """Create the platform with the credentials named in ``settings``. It does not connect until the first request.
+        """Create the platform with the credentials named in ``settings``.
 
-        ``time_left`` returns the number of seconds for which the agent may still make changes. Bulk evictions check it
+        No connection is opened until the first request.
+
+        ``time_left`` returns how many seconds the agent has left to make changes. Bulk evictions check it
         before evicting each pod.
 
         Raises:
@@ -305,8 +307,8 @@ class Kubernetes(Value):
     def _expect_unchanged(self, pod: Target) -> None:
         """Verify that a pod has not changed since the guards checked it.
 
-        A precondition on the eviction request could do this, but has a side effect. The API server counts the eviction
-        against the PodDisruptionBudget even if the precondition fails. That can block other evictions for two minutes.
+        We avoid using a precondition on the eviction request, because the API server counts the eviction against the
+        PodDisruptionBudget even if the precondition fails. That can block other evictions for two minutes.
 
         Raises:
             Gone, Conflict: the pod was deleted or has changed.

@@ -58,7 +58,10 @@ class PodFeeds(Struct):
 
     @classmethod
     def of(cls, finder: Finder, settings: ClusterSettings, checked: CheckedPods) -> PodFeeds:
-        """Create the ``PodFeeds`` that streams a cluster's pod changes. It sends no requests until it is first used."""
+        """Create a ``PodFeeds`` instance that streams pod changes from a cluster.
+
+        No requests are sent until it is first used.
+        """
         return cls(finder, CallerSearch(finder, settings), checked)
 
     def follow(self, group: str, listener: PodListener) -> Callable[[], None]:

@@ -47,7 +47,7 @@ MAX_RESULTS = 100
 MAX_TEXT = 1000  # characters
 
 Place: TypeAlias = tuple[str, str]
-"""Namespace and name of a report."""
+"""A policy report's namespace and name."""
 
 
 class PolicyReports(Value):
@@ -65,7 +65,8 @@ class PolicyReports(Value):
     def update(self, monkey: str, findings: Sequence[Finding], *, is_complete: bool) -> None:
         """Update a monkey's reports to match its current findings. Only changed reports are written.
 
-        Obsolete reports are deleted only if ``is_complete``, which means that the monkey has seen all of its targets.
+        Obsolete reports are deleted only if ``is_complete`` is True, meaning that the monkey checked all of its
+        targets.
 
         Raises:
             PlatformError: the reports cannot be read, or the cluster does not respond.
@@ -86,7 +87,7 @@ class PolicyReports(Value):
         )
 
     def remove(self) -> None:
-        """Delete all reports of this fleet.
+        """Delete all of this fleet's policy reports.
 
         Raises:
             PlatformError: the reports cannot be read, or the cluster does not respond.

@@ -215,7 +215,7 @@ def _fields(data: bytes, at: int, end: int) -> Iterator[tuple[int, int, int]]:
     """Yield ``(tag, start, end)`` for each field of a protobuf message. The field's value is ``data[start:end]``.
 
     Raises:
-        ValueError, IndexError: the message ends within a field, or is malformed.
+        ValueError, IndexError: the message is truncated or malformed.
     """
     while at < end:
         key, start = _integer(data, at)

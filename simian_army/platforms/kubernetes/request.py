@@ -66,7 +66,7 @@ class Call(Value):
         return {"Accept": accept, **({"Content-Type": content} if self.body is not None else {})}
 
     def __str__(self) -> str:
-        """Describe the request for messages, such as ``get pods shop/web-1``."""
+        """Return a short description of the request, such as ``get pods shop/web-1``."""
         place = "/".join(part for part in (self.scope, self.name) if part)
         return f"{self.verb} {self.resource} {place}".rstrip()
 

@@ -29,8 +29,8 @@ class ServiceName(NamedTuple):
 def named_services(pod: Json, namespace: str, config_maps: Mapping[str, Json] = NOTHING) -> frozenset[ServiceName]:
     """Return the Services that a pod or pod template may refer to in its environment, commands and arguments.
 
-    This is how the callers of a Service are found. Every word that could be a host name is included, so check the
-    result against the Services that actually exist.
+    We use this to find a Service's callers. Every word that could be a host name is included, so check the result
+    against the Services that actually exist.
 
     The ConfigMaps that the pod uses are searched too; ``config_maps`` maps their names to their data. Secrets are never
     searched.

@@ -75,12 +75,12 @@ class ClusterSettings(Value):
       disruption_budgets.py).
     - ``zones``: whether guards need the zones and regions of pods, which requires listing nodes.
     - ``marked``: kinds of object that faults may mark with a label and annotations, besides nodes and pods.
-    - ``annotations``: annotations that are read in addition to the labels.
+    - ``annotations``: the annotations to read from listed objects, in addition to their labels.
     - ``exec``: whether faults may run commands in containers.
-    - ``search_configmaps``: whether ConfigMaps are searched for the names of Services.
+    - ``search_configmaps``: whether to search ConfigMaps for Service names.
     - ``proxy_pods``: how faults run proxy pods.
     - ``webhooks``: whether guards need the Services that the API server itself calls.
-    - ``pressure``: whether guards need the conditions of nodes.
+    - ``pressure``: whether guards need to read node conditions.
     - ``rollouts``: whether to monitor rollouts for regressions. ``rollback``: whether harmful rollouts may be rolled
       back.
     - ``revisions``: whether earlier revisions of workloads are read.
@@ -126,7 +126,10 @@ class ClusterSettings(Value):
 
 
 def own_namespace() -> str:
-    """Return the namespace of this pod, from SIMIAN_NAMESPACE or from Kubernetes; empty outside a cluster."""
+    """Return this pod's namespace, or an empty string outside a cluster.
+
+    The namespace comes from ``SIMIAN_NAMESPACE`` if it is set, and otherwise from the service account's namespace file.
+    """
     with suppress(OSError):
         return os.environ.get("SIMIAN_NAMESPACE", "") or NAMESPACE_FILE.read_text().strip()
     return ""

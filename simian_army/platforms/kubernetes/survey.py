@@ -38,8 +38,8 @@ With more namespaces, one cluster-wide request is faster, so it is used if permi
 def survey(finder: Finder, targets: Sequence[Target], kinds: Sequence[str]) -> dict[str, Health]:
     """Return the health of each target's workload, keyed by ``namespace/Kind/name``.
 
-    The result also shows how many pods each workload can lose under each kind of limit in ``kinds``: ``pdb`` for
-    PodDisruptionBudgets, and ``hpa`` for autoscaler minimums.
+    The result also shows how many pods each workload can lose without violating a limit. ``kinds`` selects the limits
+    to check: ``pdb`` for PodDisruptionBudgets, and ``hpa`` for an autoscaler's minimum replica count.
 
     Raises:
         PlatformError: the workloads or their pods could not be read.

@@ -91,7 +91,7 @@ class TargetReads(KubernetesClient):
         return body
 
     def act(self, call: Call) -> bytes:
-        """Send a request once, bypassing the cache."""
+        """Send a request without retries, bypassing the cache."""
         return self._client.act(call)
 
 

@@ -28,7 +28,7 @@ from simian_army.platforms.kubernetes.metadata import WHOLE, Entry, SharedLabels
 from simian_army.platforms.kubernetes.request import Call
 
 WATCH_SECONDS = 3
-"""The timeout of each watch request, in seconds.
+"""The timeout for each watch request, in seconds.
 
 The API server sends a final bookmark event two seconds before the timeout, to confirm that no changes were missed. With
 a shorter timeout, that event would not arrive.
@@ -234,7 +234,10 @@ class CopiedLists(ObjectLists):
 
     @classmethod
     def of(cls, copies: Copies) -> CopiedLists:
-        """Create an instance that reads from the cache ``copies``. Use a new instance for each target search."""
+        """Create an instance that lists objects from ``copies``, the watch cache.
+
+        Use a new instance for each target search.
+        """
         lists = copies.lists
         return cls(lists.client, lists.page_size, lists.forms, copies=copies)
 

@@ -23,7 +23,10 @@ from simian_army.platforms.kubernetes.metadata import Cursor
 from simian_army.platforms.kubernetes.request import Call
 
 KEPT = 30.0
-"""How long the Services behind webhooks and API services, and their selectors, are cached, in seconds."""
+"""How long to cache the Services that back webhooks and aggregated APIs, in seconds.
+
+The cache includes each Service's pod selector.
+"""
 
 PAGE = 100  # objects; one CustomResourceDefinition may have 1 MiB
 IN_CLUSTER = r"([a-z0-9-]+)\.([a-z0-9-]+)\.svc(\.[a-z0-9.-]+)?"
@@ -78,7 +81,7 @@ class WebhookServices(Struct):
 
     Failed requests are not retried until the next safety check, because a guard must decide quickly.
 
-    Raises (every method): Forbidden, PlatformError.
+    Any method may raise ``Forbidden`` or ``PlatformError``.
     """
 
     client: KubernetesClient

@@ -97,7 +97,9 @@ class ToxicRemoval(Struct):
 
 
 def _read(server: ProxyServer, names: Sequence[str]) -> Proxies:
-    """Return all proxies. If a hanging proxy blocks the list request, read only those in ``names``, individually.
+    """Fetch all proxies from the server.
+
+    If a hung proxy blocks the list request, fetch only the proxies in ``names``, with one request each.
 
     Raises:
         PlatformError: the server cannot be read.

@@ -32,7 +32,7 @@ def check_exposure(server: ProxyServer) -> Iterator[Evidence]:
 
 
 def check_selector(servers: Sequence[ProxyServer], selector: Selector) -> Iterator[Evidence]:
-    """Report a selector that matches no server or that toxiproxy does not support."""
+    """Report a problem if the selector is not supported on toxiproxy or does not match any server."""
     try:
         selected = selected_servers(servers, selector)
     except PlatformError as error:

@@ -27,7 +27,8 @@ TRIES = 3
 VERSION = "/version"
 """The path of toxiproxy's version endpoint.
 
-It responds even while a toxic change is hanging, so it distinguishes a blocked proxy from a server that is down.
+This endpoint responds even when a request to update a toxic hangs, so we use it to tell whether a proxy is stuck or the
+whole server is down.
 """
 
 _MAX_CONNECTIONS = 16
@@ -37,8 +38,9 @@ _MAX_BYTES = 64 << 20  # far more than any real response
 class ToxiproxyClient(Struct):
     """A thread-safe replacement for the toxiproxy library's ``APIConsumer``, whose state is global.
 
-    ``timeout`` limits each request's total time, in seconds. ``dated`` is the latest response's Date header, if any.
-    Requests raise Forbidden, Gone or PlatformError; ``post`` and ``delete`` also raise Refused or Unknown.
+    ``timeout`` limits each request's total time, in seconds. ``dated`` is the latest response's ``Date`` header, if
+    any. Any request can raise ``Forbidden``, ``Gone`` or ``PlatformError``; ``post`` and ``delete`` can also raise
+    ``Refused`` or ``Unknown``.
     """
 
     endpoint: str
@@ -80,7 +82,7 @@ class ToxiproxyClient(Struct):
         return raise_for_error(self.call("DELETE", url), self._change("DELETE", url))
 
     def call(self, method: str, url: str) -> str:
-        """Describe a request for error messages."""
+        """Return a request's method and full URL, for use in error messages."""
         return f"{method} {self.endpoint}{url}"
 
     def _change(self, method: str, url: str, body: bytes | None = None) -> Response:
@@ -160,7 +162,9 @@ class QuotedName(str):
 
 
 def bind_library(client: ToxiproxyClient) -> Any:
-    """Return a ``toxiproxy.Toxiproxy`` object that sends all requests through ``client``, as do its proxies.
+    """Return a ``toxiproxy.Toxiproxy`` object that sends all requests through ``client``.
+
+    The ``Proxy`` objects that it creates also use ``client``.
 
     The toxiproxy library normally uses one global ``APIConsumer``, and so supports only one host and port. Instead of
     patching the library, this function copies its methods and makes the copies use ``client``.

@@ -64,7 +64,10 @@ def names_for(name: str, types: Sequence[str]) -> list[str]:
 
 
 def without_number(name: str) -> str:
-    """Return a toxic's name without its numeric suffix. All toxics of one fault share this name."""
+    """Return a toxic's name without its numeric suffix.
+
+    The result is the same for all of the toxics that belong to one fault.
+    """
     return _NUMBER.sub("", name)
 
 

@@ -156,7 +156,10 @@ class Toxiproxy(Value):
 
 
 def _each(servers: Sequence[ProxyServer], read: Callable[[ProxyServer], T]) -> list[T]:
-    """Call ``read`` concurrently for each server, and return the results in order. The first error is raised."""
+    """Call ``read`` concurrently for each server, and return the results in order.
+
+    If any calls fail, raise the error from the first failing server in the list.
+    """
     if len(servers) < 2:
         return [read(server) for server in servers]
     with ThreadPoolExecutor(min(len(servers), 16), "toxiproxy") as pool:

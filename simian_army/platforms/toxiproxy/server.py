@@ -24,17 +24,17 @@ PLATFORM = "toxiproxy"
 PROXY = "proxy"
 
 OURS = "simian-"
-"""The name prefix of all toxics that Simian Army adds, in any fleet."""
+"""The name prefix for all toxics that Simian Army adds, in any fleet."""
 
 _FIELDS = {"name": str, "listen": str, "upstream": str, "enabled": bool, "toxics": list}
 _UNQUOTED_VERSION = re.compile(rb'\{"version":\s*"?(\d+\.[\w.+-]+)"?\}')
-"""Matches the version response of toxiproxy 2.6.0, which is not valid JSON."""
+"""Matches toxiproxy 2.6.0's ``/version`` response, which is not valid JSON."""
 
 _PORTS = {"http": 80, "https": 443}
 
 
 def id_of(endpoint: str, name: str) -> str:
-    """Return the id of a proxy: its URL in the API."""
+    """Return a proxy's id, which is its URL in the toxiproxy API."""
     return f"{endpoint}/proxies/{quote(name, safe='')}"
 
 

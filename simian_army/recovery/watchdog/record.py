@@ -20,7 +20,7 @@ from simian_army.recovery.watchdog.store import RecordStore, StoredRecord
 
 
 class Record(Value):
-    """The data that the watchdog needs to revert an active fault. The deadline is timezone-aware."""
+    """The data that the watchdog needs to revert an active fault. ``deadline`` is timezone-aware."""
 
     run: Run
     fault: Fault

@@ -119,7 +119,8 @@ class WatchdogService:
         """Read all records, and start the reverts that are due. Return True if this process is no longer needed.
 
         Raises:
-            RecordsError: the records could not be read. Known faults are reverted regardless.
+            RecordsError: the records could not be read. Faults found by earlier polls are still reverted when they are
+                due.
         """
         now = self.clock.monotonic()
         try:

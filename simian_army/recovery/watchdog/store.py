@@ -35,7 +35,10 @@ class StoredRecord(Value):
 
 
 class RecordStore(Protocol):
-    """Stores one fleet's watchdog records and heartbeats. Every call has a time limit and may raise RecordsError."""
+    """Stores one fleet's watchdog records and heartbeats.
+
+    Every call has a timeout and may raise ``RecordsError``.
+    """
 
     @property
     def place(self) -> str:
@@ -80,5 +83,5 @@ class RecordStore(Protocol):
         ...
 
     def read_heartbeat(self, role: Role) -> str:
-        """Return the last heartbeat of the agent or the watchdog; empty if none has been written."""
+        """Return the agent's or watchdog's latest heartbeat, or an empty string if there is none."""
         ...

@@ -105,7 +105,10 @@ class CacheFailover(Failover):
         return Evidence(holds=True, detail=f"{detail}; the old primary has not been replaced yet", under_way=True)
 
     def _read_group(self) -> Json:
-        """Return the replication group, or {} if it does not exist. Tags and nodes are omitted to save requests."""
+        """Return the replication group, or ``{}`` if it does not exist.
+
+        Tags and nodes are omitted to reduce the number of API requests.
+        """
         region, name = self.port.region(self.target), self.target.name
         try:
             found = region.each(

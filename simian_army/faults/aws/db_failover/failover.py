@@ -48,14 +48,16 @@ class FailoverPlan(Value):
 
 
 class Failover(ABC):
-    """Performs the failover of one database or cache. Errors from AWS requests are passed on to the caller."""
+    """Fails over one database or cache. AWS request errors propagate to the caller."""
 
     def __init__(self, port: AwsPort, target: Target, params: Json) -> None:
         self.port, self.target, self.params = port, target, params
 
     @abstractmethod
     def plan(self, obj: Json, now: datetime) -> FailoverPlan:
-        """Check that the target, described by ``obj``, can fail over, and return its state and risks. Changes nothing.
+        """Check that the target can fail over, and return its current state and the risks of a failover.
+
+        ``obj`` is the target's description from the AWS API. This method makes no changes.
 
         Raises:
             Refused: the target does not support failovers, or cannot fail over in its current state.

@@ -93,7 +93,7 @@ class _RdsFailover(Failover):
             raise self.refusal(f"the database is a read replica of {source}; fail over the source instead")
 
     def _expect_no_blue_green(self, obj: Json) -> None:
-        """Raise Refused if a blue/green deployment is in progress for this database, or has already replaced it.
+        """Raise ``Refused`` if this database is in an active blue/green deployment, or has been replaced by one.
 
         After a switchover, the old database keeps its tags, so it still appears to have opted in.
         """

@@ -36,7 +36,8 @@ def plan_failovers(port: AwsPort, others: Sequence[Target], now: datetime) -> di
     Return the state of each database, keyed by ``TYPE:NAME``.
 
     Raises:
-        Refused: ``db-failover`` would refuse one of them, or there are too many.
+        Refused: a database or cache fails the ``db-failover`` fault's safety checks, or the template matches more than
+            ``MOST_DATABASES`` databases and caches.
     """
     targets = [other for other in candidates(others) if other.kind in (DATABASE, CACHE)]
     if len(targets) > MOST_DATABASES:

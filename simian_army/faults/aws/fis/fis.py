@@ -37,7 +37,10 @@ _NAMED = 5  # how many reasons or resources a message lists; the rest are counte
 
 
 class _Start(Struct):
-    """The in-memory state of one start request: when it was sent, the experiment's ID and the selected resources."""
+    """The in-memory state of a request to start an FIS experiment.
+
+    The state includes the time of the request, the experiment's ID and the selected resources.
+    """
 
     sent: float | None = None
     id: str = ""

@@ -119,7 +119,10 @@ def _zones_of_targets(region: AwsRegion, group: Json, targets: Sequence[Json]) -
 
 
 def _zones_of_instances(region: AwsRegion, field: str, values: Sequence[str]) -> dict[str, str]:
-    """Return the zone of each running instance that matches the filter, keyed by instance ID."""
+    """Return a mapping from instance ID to Availability Zone for the running instances that match a filter.
+
+    ``field`` is the name of the EC2 filter, and ``values`` lists the values to match.
+    """
     zones: dict[str, str] = {}
     for start in range(0, len(values), _IDS_PER_FILTER):
         wanted = [

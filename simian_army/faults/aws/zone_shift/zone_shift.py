@@ -226,7 +226,8 @@ class ZoneShift(Value):
         """Cancel a shift, and describe the result.
 
         Raises:
-            Refused, Forbidden, PlatformError, Unknown: the shift may still be active.
+            Refused, Forbidden, PlatformError, Unknown: the cancellation failed or was not confirmed, so the zonal shift
+                may still be active.
         """
         region = self.port.region(target)
         try:

@@ -20,7 +20,10 @@ _STARTED_BY = {"PRACTICE_RUN": "an ARC practice run", "FIS_EXPERIMENT": "an FIS 
 
 
 class Zone(Value):
-    """An Availability Zone. Names differ between accounts, but IDs do not."""
+    """An Availability Zone.
+
+    The same zone can have different names in different AWS accounts, but its ID is always the same.
+    """
 
     id: str
     name: str
@@ -39,7 +42,7 @@ def read_zones(region: AwsRegion, ids: Collection[str]) -> list[Zone]:
 def shift_of_others(region: AwsRegion, shifts: Sequence[Shift]) -> str:
     """Describe an active zonal shift in this region that Simian Army did not start, or return an empty string.
 
-    Shifts of other resources count too: they may indicate that a zone is impaired, and our shift could send more
+    Shifts on other resources count too: they may indicate that a zone is impaired, and our shift could send more
     traffic to that zone.
     """
     for autoshift in region.each(ARC, "ListAutoshifts", "items", status="ACTIVE"):
@@ -69,7 +72,7 @@ class ZoneChoice(Value):
         """Return the zone with this name or id.
 
         Raises:
-            Refused: the target is not in that zone, or cannot tolerate its loss.
+            Refused: the target is not in that zone, or cannot tolerate losing the zone.
         """
         zone = next((zone for zone in self.zones if name in (zone.name, zone.id)), None)
         if zone is None:

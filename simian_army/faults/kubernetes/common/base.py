@@ -66,7 +66,7 @@ class KubernetesFault:
 
 
 class MomentaryFault(KubernetesFault):
-    """Base class of one-time faults, such as deleting a pod.
+    """Base class for one-time faults, such as deleting a pod.
 
     These faults need no revert, so they do not add a fault annotation (mark) to their target.
     """

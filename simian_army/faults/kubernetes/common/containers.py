@@ -49,7 +49,7 @@ def find_container(port: KubernetesExecPort, fault: Fault) -> Container:
 
 
 def container_status(pod: Json, name: str) -> dict[str, Any]:
-    """Return the status of a container; empty if the pod reports no status for it."""
+    """Return a container's status, or an empty dict if the pod does not report one."""
     statuses = items_at(pod, ("status", "containerStatuses"))
     return next((status for status in statuses if status.get("name") == name), {})
 

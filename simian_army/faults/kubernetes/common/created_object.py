@@ -75,7 +75,10 @@ class CreatedObject(Value):
         return self.port.create(self.kind, obj)
 
     def read(self) -> dict[str, Any] | None:
-        """Return the current object with this name, regardless of who created it, or None."""
+        """Fetch the object by name, regardless of who created it.
+
+        Return None if the object does not exist.
+        """
         return self.port.find_by_name(self.kind, self.fault.target.scope, self.name)
 
     def delete(self, mark: Mark) -> Evidence:

@@ -26,7 +26,10 @@ _OUR_LABEL = ("app.kubernetes.io/name", "simian-army")
 
 
 class PodRemoval(MomentaryFault):
-    """Base class of faults that delete or evict one pod. A subclass implements ``inject``."""
+    """Base class for faults that delete or evict one pod.
+
+    Subclasses implement ``inject``.
+    """
 
     target_kind = "pod"
     replaces = True

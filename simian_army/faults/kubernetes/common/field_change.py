@@ -80,7 +80,7 @@ class FieldChange(Value):
 
 
 class FieldFault(KubernetesFault):
-    """Base class of faults that change one field of the target.
+    """Base class for faults that change one field of the target.
 
     A simple subclass sets ``restores`` to the field's path, and implements ``new_value``.
 
@@ -141,7 +141,7 @@ class FieldFault(KubernetesFault):
 
 
 class SettingFault(FieldFault):
-    """Base class of faults that change an application's configuration, such as a ConfigMap key.
+    """Base class for faults that change an application's configuration, such as a ConfigMap key.
 
     Such a fault does not stop any pod directly, but the pods that use the configuration may fail later.
     """
@@ -207,7 +207,7 @@ def restore_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldC
 
 
 def owners_to_undo(obj: Json, path: Sequence[str]) -> list[list[str]]:
-    """Serialize a field's owners for the undo data."""
+    """Serialize a field's owners (from ``managedFields``) so that they can be stored in the undo data."""
     return [list(owner) for owner in owners_of(obj, path)]
 
 
@@ -218,5 +218,5 @@ def owners_from_undo(undo: Json) -> tuple[Owner, ...]:
 
 
 def is_same(left: object, right: object) -> bool:
-    """Return whether two JSON values are equal. Unlike Python, JSON distinguishes 1 from true."""
+    """Return whether two JSON values are equal. Unlike Python, JSON distinguishes ``1`` from ``true``."""
     return type(left) is type(right) and left == right

@@ -2,7 +2,7 @@
 
 Writing a field makes the writer its owner, and restoring the old value does not restore the old owner. The next Helm
 release or server-side apply would then conflict with our field manager. To prevent this, we restore the old owner in a
-separate write that changes only ``managedFields``, and so takes ownership of nothing.
+separate write that changes only ``managedFields``. That write does not make us the owner of any field.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def restore_owners(port: KubernetesPort, target: Target, path: Path, owners: Seq
     Return an error message, or an empty string on success.
 
     Raises:
-        PlatformError: the result is unknown.
+        PlatformError: an API request failed, so the field's managers may or may not have been restored.
     """
     return _replace_entries(port, target, path, lambda obj: _restored_entries(obj, path, owners))
 
@@ -55,7 +55,7 @@ def restore_all_owners(port: KubernetesPort, target: Target, path: Path, earlier
     go to the manager that owned the most fields below ``path``. Return an error message, or an empty string on success.
 
     Raises:
-        PlatformError: the result is unknown.
+        PlatformError: an API request failed, so it is unknown whether the managers were restored.
     """
     return _replace_entries(port, target, path, lambda obj: _entries_as_before(obj, path, earlier))
 
@@ -89,7 +89,10 @@ def _replace_entries(
 
 
 def _restored_entries(obj: Json, path: Path, owners: Sequence[Owner]) -> list[dict[str, Any]] | None:
-    """Return ``managedFields`` with our ownership of a field transferred to ``owners``; None if we do not own it."""
+    """Return a copy of ``managedFields`` in which ``owners`` own the field at ``path`` instead of Simian Army.
+
+    Return None if Simian Army does not own the field.
+    """
     entries = copy.deepcopy(_entries(obj))
     ours = [entry for entry in entries if _is_ours(entry) and _has_field(entry.get("fieldsV1"), path)]
     if not ours:

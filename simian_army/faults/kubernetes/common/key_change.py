@@ -39,7 +39,7 @@ class KeyChange(FieldChange):
         return base64.b64encode(merged.encode("latin-1")).decode() if self.encoded and merged is not None else merged
 
     def text(self, value: str | None) -> str:
-        """Return a value as text; empty for a missing key.
+        """Return a ConfigMap or Secret value as text, or an empty string if ``value`` is None (a missing key).
 
         Base64 values are decoded as Latin-1, which preserves every byte of a binary value.
         """
@@ -47,7 +47,7 @@ class KeyChange(FieldChange):
 
 
 class KeyFault(SettingFault):
-    """Base class of faults that change one key of a ConfigMap or Secret."""
+    """Base class for faults that change one key in a ConfigMap or Secret."""
 
     def blast_radius(self, fault: Fault) -> Selector | None:
         """Every pod that uses the ConfigMap or Secret."""
@@ -73,7 +73,7 @@ def expect_mutable(fault: Fault, obj: Json) -> None:
     """Check that a ConfigMap or Secret is mutable.
 
     Raises:
-        Refused: it is immutable.
+        Refused: the ConfigMap or Secret is immutable.
     """
     if value_at(obj, ("immutable",)) is True:
         raise Refused(f"{fault.target} is immutable, so it cannot be changed without being recreated")

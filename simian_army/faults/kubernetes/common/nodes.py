@@ -115,7 +115,7 @@ def _patched(
 _KEEP_NODE = ("cluster-autoscaler.kubernetes.io/scale-down-disabled", "karpenter.sh/do-not-disrupt")
 """The annotations that stop the cluster autoscaler and Karpenter from removing a node.
 
-Without them, a node that has had no pods for ten minutes is considered unneeded and deleted.
+Without these annotations, an autoscaler deletes a node that has been empty for ten minutes.
 """
 
 

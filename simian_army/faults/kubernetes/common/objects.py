@@ -92,7 +92,7 @@ def paths_to(obj: Json, path: str) -> Iterator[tuple[dict[str, Any], ...]]:
 
 
 def set_value(obj: Json, path: Sequence[str], value: Any) -> list[Json]:
-    """Return the JSON Patch operations that set a field to ``value``; None removes it."""
+    """Return the JSON Patch operations that set a field to ``value``, or remove the field if ``value`` is None."""
     if value is None:
         return [] if value_at(obj, path) is None else [{"op": "remove", "path": pointer(path)}]
     parents = [path[:depth] for depth in range(1, len(path))]

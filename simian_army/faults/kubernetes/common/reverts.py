@@ -48,8 +48,8 @@ def restore(port: KubernetesPort, fault: Fault, mark: Mark, make_undo: MakeUndo)
     """Undo the fault and remove its ``mark`` in a single write, then read the target back to verify the result.
 
     The target counts as marked if it still has either the mark's label or its annotation. If both have been removed,
-    the target is restored only when the change was certainly made by a fault. A change of uncertain origin is left in
-    place, and ``unmarked_evidence`` determines the result.
+    the target is restored only if nothing but a fault could have made the change. A change of uncertain origin is left
+    in place, and ``unmarked_evidence`` determines the result.
     """
     summary = ""
     for _ in range(TRIES + 1):  # the extra round verifies the previous write
@@ -104,7 +104,7 @@ def unmarked_evidence(target: Target, obj: Json, undo: UndoPatch) -> Evidence:
 
 
 def same_version(obj: Json) -> Json:
-    """Return the JSON Patch operation that fails if an object has changed since it was read."""
+    """Return a JSON Patch ``test`` operation that fails if the object has changed since it was read."""
     return {"op": "test", "path": "/metadata/resourceVersion", "value": obj["metadata"]["resourceVersion"]}
 
 

@@ -62,7 +62,7 @@ class ProxyFault(KubernetesFault):
     revert_permissions = (*allow("get,patch,delete", "services"), *PERMISSIONS_TO_END)
 
     def try_create(self, fault: Fault, keys: Iterable[str] = ()) -> dict[str, Any]:
-        """Check with a dry run that the helper Service and the proxy pods can be created, and return the undo data.
+        """Dry-run the creation of the helper Service and proxy pods, and return the fault's undo data.
 
         ``keys`` are the label keys to use in the proxy pods' selector.
 

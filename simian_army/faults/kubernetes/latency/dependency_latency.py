@@ -22,7 +22,10 @@ from simian_army.faults.kubernetes.latency.service_ports import API_PORT
 from simian_army.sidecar.messages import OutsideHost, ProxiedPort, SidecarSpec
 
 DNS_SECONDS = 60.0
-"""Seconds for which clients may use a stale DNS record: DNS servers cache it for 30 s, and Java for another 30 s."""
+"""How long clients may keep using a stale DNS record, in seconds.
+
+DNS servers cache the record for 30 s, and Java clients cache it for another 30 s.
+"""
 
 DRAIN_SECONDS = 90.0
 """The proxy pods close any remaining connections this many seconds after the fault ends."""
@@ -131,7 +134,10 @@ class DependencyLatency(ProxyFault):
         return ProxyPodPlan(spec, {})
 
     def wait_for_clients(self, helper: Json) -> None:
-        """Wait until the proxy pods are published in DNS. Until then, clients would cache a negative response."""
+        """Wait until the proxy pods are published in DNS.
+
+        A client that looked them up any earlier would cache a negative DNS response.
+        """
         clock, (scope, name) = self.port.clock, (helper["metadata"]["namespace"], helper["metadata"]["name"])
         deadline = clock.monotonic() + PUBLISHED_WITHIN
         while len(self._published(scope, name)) < COUNT:
@@ -151,7 +157,7 @@ class DependencyLatency(ProxyFault):
         """Return the Service's external host.
 
         Raises:
-            Refused: the Service has no external host, or the configuration does not list it.
+            Refused: the Service has no external host, or the host is not listed in ``proxy_pods.hosts``.
         """
         host = value_at(service, _HOST)
         if value_at(service, ("spec", "type")) != "ExternalName" or not isinstance(host, str):
@@ -168,7 +174,7 @@ class DependencyLatency(ProxyFault):
     def _expect_open_ports(self, fault: Fault, ports: Sequence[int]) -> None:
         """Refuse the fault if a NetworkPolicy would block clients from reaching the proxy pods.
 
-        Whether the proxy pods can reach the external host is tested later.
+        A later check verifies that the proxy pods can reach the external host.
         """
         policies = self.port.list_namespace("networkpolicy", fault.target.scope)
         for port in ports:

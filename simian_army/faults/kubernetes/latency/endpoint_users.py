@@ -8,7 +8,7 @@ During the fault, these clients would connect to the proxy pods instead.
   ``sticky_sessions.py``.
 
 These checks need to list several kinds of object. If a listing fails, the user normally just gets a warning. But if the
-Service appears to be behind an AWS load balancer, the fault is refused rather than risk an outage.
+Service appears to be behind an AWS load balancer, the fault is refused to avoid a possible outage.
 """
 
 from __future__ import annotations

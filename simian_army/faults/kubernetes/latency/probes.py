@@ -79,7 +79,10 @@ def find_greeting(host: str, ports: Sequence[int], protocol: str | None = None) 
 
 
 def why_no_greeting(ports: Sequence[int]) -> str:
-    """Explain why none of these ports can be probed, for use when ``find_greeting`` returns None."""
+    """Explain why none of these ports can be probed.
+
+    Call this when ``find_greeting`` finds no probe for any of the ports.
+    """
     if blocking := [_BLOCK_CLIENTS[port] for port in ports if port in _BLOCK_CLIENTS]:
         return f"the probe is skipped because {blocking[0]} may block clients that connect without logging in"
     return f"cannot determine the protocol used on port {ports[0]}; specify the protocol in the `probe` parameter"

@@ -23,7 +23,7 @@ from simian_army.sidecar.messages import (
 )
 
 COUNT = 2
-"""The number of proxy pods. A Service must not depend on a single pod."""
+"""The number of proxy pods, chosen so that no pod is a single point of failure for the Service."""
 
 SIDECAR = "sidecar"
 """The container that sets the toxics and reports measurements."""

@@ -62,7 +62,7 @@ LAST_MEASUREMENT = 10.0
 """Seconds to wait for the final latency measurement after a fault ends."""
 
 REVERT_SECONDS = 5.0
-"""The seconds allowed for a revert to take effect on all connections.
+"""How long a revert may take to reach all connections, in seconds.
 
 In this time, kube-proxy must pick up the restored Service, and the kubelet must notify the proxy pods. If the fault's
 deadline arrives first, the proxy pods end the fault themselves, which may close connections.
@@ -94,9 +94,10 @@ def new_selector(fault: Fault, now: datetime, keys: Iterable[str] = ()) -> dict[
 
     Each fault uses a unique label value to avoid selecting an earlier fault's proxy pods, which can linger for minutes.
 
-    The label ``keys`` come from the original selector, so that the Service can safely be redeployed during the fault.
-    `kubectl apply`, Helm 3 and Argo CD merge selectors instead of replacing them. With the same keys, a redeployment
-    simply restores the original values. A new key would be left behind, and the Service would match no pods.
+    The new selector reuses the original selector's label keys (``keys``), so that the Service can safely be redeployed
+    during the fault. `kubectl apply`, Helm 3 and Argo CD merge selectors instead of replacing them. With the same keys,
+    a redeployment simply restores the original values. A new key would be left behind, and the Service would match no
+    pods.
     """
     value = f"{created_object_name(fault)}-{int(now.timestamp()):x}"
     return dict.fromkeys([key for key in keys if key not in TAKEN_LABELS] or [LABEL], value)

@@ -84,7 +84,10 @@ def _sentence(reports: Reports, measured: str) -> str:
 
 
 def _why_unmeasured(reports: Reports) -> str:
-    """Return why response times cannot be measured; empty if a measurement exists or is pending."""
+    """Return the reason response times cannot be measured.
+
+    Return an empty string if a measurement exists or is pending.
+    """
     spec = reports.spec
     if spec is None or (reports.problem and not reports.statuses):
         return reports.problem or "the proxy pods have not reported their status yet"
@@ -176,7 +179,7 @@ _HIDDEN: Mapping[str, str] = {
 """Maps each toxic type whose effect the probe may miss to a message that explains why."""
 
 _SURE = 15
-"""How many responses a toxic (a toxiproxy effect) should have affected before it can be reported as not working.
+"""Sets how many responses the probe needs to conclude that a toxic (a toxiproxy effect) is not working.
 
 If a toxic affects only some connections, a few requests can all miss it by chance. The probe therefore waits until the
 expected number of affected responses reaches this value. For example, it needs 30 responses if the toxic affects half

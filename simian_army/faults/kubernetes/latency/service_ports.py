@@ -11,7 +11,7 @@ from simian_army.faults.kubernetes.common.pods import containers_of
 from simian_army.sidecar.messages import ProxiedPort
 
 API_PORT = 8474
-"""The port of toxiproxy's API inside the proxy pods."""
+"""The port on which the toxiproxy API listens inside each proxy pod."""
 
 
 def port_numbers(name: str, pods: Sequence[Json]) -> list[int]:
@@ -22,7 +22,10 @@ def port_numbers(name: str, pods: Sequence[Json]) -> list[int]:
 
 
 def port_names(number: int, pods: Sequence[Json]) -> list[str]:
-    """Return the names of TCP port ``number`` in ``pods``, except names that also refer to another port number."""
+    """Return the names that ``pods`` give to the TCP container port ``number``.
+
+    A name is omitted if it also refers to a different port number.
+    """
     ports = [port for pod in pods for container in containers_of(pod) for port in items_at(container, ("ports",))]
     tcp = [port for port in ports if port.get("protocol", "TCP") == "TCP" and port["containerPort"] == number]
     names = {str(port["name"]) for port in tcp if port.get("name")}

@@ -140,7 +140,8 @@ KNOWN_ENFORCERS: Mapping[str, frozenset[str]] = {
 def observe_enforcement(port: KubernetesCreatePort, enforcer: str) -> Evidence:
     """Check whether a network plugin enforces NetworkPolicies, by looking for its DaemonSet.
 
-    ``enforcer`` names the DaemonSet as NAMESPACE/NAME. If it is empty, the known plugins are tried.
+    ``enforcer`` names the DaemonSet as ``NAMESPACE/NAME``. If ``enforcer`` is empty, look for the DaemonSets of
+    well-known network plugins.
 
     The DaemonSet must be ready on all of its nodes, not just the target's node, because checking an individual
     DaemonSet pod would need more permissions. A DaemonSet that we are not allowed to read counts as missing.

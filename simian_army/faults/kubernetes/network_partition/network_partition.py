@@ -151,7 +151,7 @@ class NetworkPartition(KubernetesFault):
 
 
 def _manifest(isolation: Isolation, policy: CreatedObject) -> Json:
-    """Return the manifest of the NetworkPolicy, without its metadata."""
+    """Return the NetworkPolicy manifest, without its metadata."""
     spec = isolation.policy_spec({LABEL: policy.name})
     return {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "spec": spec}
 

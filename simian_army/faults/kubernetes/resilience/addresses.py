@@ -20,7 +20,7 @@ from simian_army.platforms.kubernetes.service_names import ServiceName, named_se
 from simian_army.platforms.kubernetes.workload_facts import is_for_clients
 
 DEPENDENCIES = "simian-army/dependencies"
-"""The annotation that lists a workload's dependencies: ``cache, db.data:5432``."""
+"""The annotation that lists a workload's dependencies, with a value such as ``cache, db.data:5432``."""
 
 MAX_DEPENDENCIES, MAX_LOOKUPS = 10, 50
 HOST_AND_PORT = re.compile(r"(?!.*\.\.)([a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?)(?::([1-9][0-9]{0,4}))?")

@@ -45,7 +45,8 @@ class Isolation(Value):
 def isolate(port: KubernetesResiliencePort, workload: Workload, services: Sequence[Json]) -> Isolation:
     """Choose the test pod's labels and priority class, so that it gets no traffic and preempts no other pod.
 
-    Labels that Services, ReplicaSets or disruption budgets select on are dropped, unless a network policy needs them.
+    The pod omits any label used in the selector of a Service, ReplicaSet or PodDisruptionBudget, unless a network
+    policy needs that label.
 
     Raises:
         Refused: the test pod could be adopted by a ReplicaSet, receive traffic or preempt another pod.

@@ -22,9 +22,10 @@ WARM_UP_LIMIT, CLIENT_ERROR_LIMIT = 60.0, 15.0
 BASELINE = 3.0
 LONGEST_GRACE = 60
 LOG_DELAYS = (3.0, 6.0, 12.0, 24.0)
-"""Increasing timeouts, in seconds, for the sidecar's log to show that shutdown test traffic has started.
+"""The log delay that the shutdown test tolerates on each attempt, in seconds.
 
-If the log arrives too late, the test restarts the traffic with the next timeout.
+The test waits for the sidecar to log that traffic has started. If that takes too long, the test restarts the traffic
+and allows the next, longer delay.
 """
 
 ENOUGH = 3
@@ -179,14 +180,14 @@ def _expect_running(pod: RunningPod, endpoint: Endpoint) -> bool:
 def start_last_requests(pod: RunningPod, drain: float) -> float:
     """Start the traffic for the shutdown test, and return the current time on the node.
 
-    Real traffic stops soon after a pod is deleted, and some servers never exit until it does. The sidecar therefore
-    stops sending requests after a little more than ``drain`` seconds.
+    Real traffic stops soon after a pod is deleted, and some servers do not exit while requests are still arriving. The
+    sidecar therefore stops sending requests after a little more than ``drain`` seconds.
 
     We must set this duration in advance. The sidecar reads its instructions from a volume, which the kubelet stops
     updating once the pod is terminating.
 
     Raises:
-        NotTested: requests fail, or the sidecar's reports keep arriving too late.
+        NotTested: requests were already failing before the test began, or the test pod's log lags too far behind.
     """
     for delay in LOG_DELAYS:
         began = pod.send_step("forward", RATE, PARALLEL, seconds=drain + delay + 1)

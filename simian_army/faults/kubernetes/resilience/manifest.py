@@ -1,4 +1,4 @@
-"""Build the manifest of a test pod from a workload's template."""
+"""Build the manifest for a test pod from a workload's pod template."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class PodDesign(Value):
     user: int
 
     def build(self, template: Json, metadata: Json, seconds: int, dependency: Dependency | None) -> dict[str, Any]:
-        """Return the manifest of a test pod that Kubernetes stops after ``seconds``.
+        """Return the manifest for a test pod that Kubernetes stops after ``seconds``.
 
         If ``dependency`` is given, connections to it go through the sidecar.
         """
@@ -141,7 +141,10 @@ def step_text(number: int, mode: str, rate: float, parallel: int, seconds: float
 
 
 def _keep_label_value(variable: dict[str, Any], labels: Mapping[str, str]) -> None:
-    """Replace a reference to a pod label with the label's value, because the test pod may lack that label."""
+    """If an environment variable refers to a pod label, replace the reference with the label's value.
+
+    This is necessary because the test pod may not have that label.
+    """
     found = re.fullmatch(r"metadata\.labels\['(.+)'\]", str(at(variable, "valueFrom.fieldRef.fieldPath")))
     if found and found[1] in labels:
         del variable["valueFrom"]

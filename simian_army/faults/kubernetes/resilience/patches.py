@@ -30,7 +30,7 @@ class TemplateChange(Value):
     grace: int | None = None
 
     def apply(self, template: Json) -> dict[str, Any]:
-        """Return a changed copy of a pod template."""
+        """Return a copy of the pod template with this change applied."""
         changed = deepcopy(dict(template))
         for container in containers_of(changed):
             container.update(self.containers.get(container["name"], {}))

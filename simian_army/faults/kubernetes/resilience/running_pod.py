@@ -40,7 +40,7 @@ class NotTested(SimianError):
 
 
 class Stopped(SimianError):
-    """The engine has ended the run."""
+    """Raised to abort a resilience test when the engine ends the run."""
 
 
 class Request(NamedTuple):
@@ -156,15 +156,16 @@ class RunningPod(Struct):
     def node_time(self) -> float:
         """Estimate the current time on the node from the timestamps in the sidecar's log.
 
-        The estimate lags slightly, by the shortest time that any log line has taken to reach us.
+        The estimate is slightly behind the node's clock. The error equals the shortest delay so far between the sidecar
+        writing a log line and this process reading it.
         """
         return self.port.clock.monotonic() + (self._offset or 0.0)
 
     def wait_until(self, condition: Callable[[], object], seconds: float) -> bool:
-        """Poll until the condition holds, and return whether it did within ``seconds``.
+        """Poll for up to ``seconds``, and return whether the condition was met.
 
         Raises:
-            NotTested: the pod or its sidecar was lost.
+            NotTested: the pod failed, was deleted or stopped sending updates, or its sidecar exited.
             Stopped: the run has ended.
         """
         deadline = self.port.clock.monotonic() + seconds
@@ -179,8 +180,8 @@ class RunningPod(Struct):
     def send_step(self, mode: str, rate: float = 0, parallel: int = 1, seconds: float = 0) -> float:
         """Send the sidecar new instructions, and wait until it has applied them.
 
-        ``mode`` sets how it handles connections to the dependency, and the other arguments set how much test traffic it
-        sends. Return the time at which the instructions took effect, on the node's clock.
+        ``mode`` sets how the sidecar handles connections to the dependency, and the other arguments set how much test
+        traffic it sends. Return the time at which the instructions took effect, on the node's clock.
         """
         self._step += 1
         value = step_text(self._step, mode, rate, parallel, seconds)

@@ -62,7 +62,7 @@ class ResiliencePlan(Value):
     def first_dependency(self) -> Dependency | None:
         """The dependency to test on the first test pod, or None if no dependency can be tested.
 
-        This is also None if the plan includes a startup or shutdown test, because that test uses the first pod.
+        The value is also None if the first pod is needed for a startup or shutdown test.
         """
         if any(test.name != DEPENDENCY for test in self.report.tests):
             return None

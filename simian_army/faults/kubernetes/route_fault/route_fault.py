@@ -211,7 +211,7 @@ def _remove_faults(fault: Fault, obj: Json, ours: Sequence[object]) -> UndoPatch
 
 
 def _expect_no_controller(fault: Fault, obj: Json) -> None:
-    """Raise Refused if the resource is owned by a controller, such as Flagger, that would undo the fault."""
+    """Raise ``Refused`` if the resource is owned by a controller, such as Flagger, that would undo the fault."""
     for owner in items_at(obj, ("metadata", "ownerReferences")):
         if owner.get("controller") is True:
             name = f"{owner.get('kind')} {owner.get('name')}"

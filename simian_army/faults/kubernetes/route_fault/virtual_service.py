@@ -80,7 +80,10 @@ class VirtualServiceRoutes(Routes):
             _expect_waypoints(fault, services)
 
     def _expect_no_gateway_api(self, port: KubernetesNearPort, fault: Fault, services: AbstractSet[str]) -> None:
-        """Raise Refused if these Services have Gateway API routes, since Istio may then ignore the VirtualService."""
+        """Raise ``Refused`` if these Services have Gateway API routes.
+
+        Such routes may cause Istio to ignore the VirtualService.
+        """
         for kind in ROUTE_KINDS:
             for route in port.list_namespace(kind, fault.target.scope):
                 shared = [parent["name"] for parent in references(route, "parentRefs") if is_service(parent)]

@@ -1,4 +1,7 @@
-"""Back up a Secret's original value during ``secret-fault``, in a separate Secret and nowhere else."""
+"""Back up a Secret's original value to a separate Secret during ``secret-fault``.
+
+The value is never stored anywhere else.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +85,9 @@ def delete_backup(secrets: SecretsPort, target: Target, mark: Mark) -> None:
 
 
 class LeftoverBackups(Value):
-    """Finds the backups of Secrets that ``secret-fault`` left behind. Use it after all the fleet's faults have ended.
+    """Finds the Secret backups that ``secret-fault`` left behind.
+
+    Use this class only after all of the fleet's faults have ended.
 
     ``finder`` lists only metadata, and never reads a Secret's values. It must be configured to read
     ``SOURCE_ANNOTATION``, which names the original Secret and key.

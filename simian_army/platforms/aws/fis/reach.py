@@ -1,4 +1,4 @@
-"""Find everything that an experiment can affect: resources that FIS may select, and whatever runs on them."""
+"""Find the resources that an AWS FIS experiment may target, and everything that runs on them."""
 
 from __future__ import annotations
 
@@ -33,14 +33,17 @@ They are listed in lower case and without underscores, because AWS does not spel
 """
 
 _DATABASES = ("amazon-rds", "amazon-elasticache", "RDSNetworkInterface", "ElastiCache")
-"""A network interface belongs to a database or cache if its RequesterId or Description starts with one of these."""
+"""The prefixes that identify a network interface as belonging to a database or cache.
+
+They are matched against the interface's ``RequesterId`` and ``Description``.
+"""
 
 
 def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Target]:
     """Return every resource that an FIS experiment template can affect.
 
     ``selector`` must come from ``Template.reach``. Each result's ``Target.facts`` describes how the template affects
-    the resource, using the keys defined in template.py.
+    the resource, using the keys defined in ``template.py``.
 
     Raises:
         Forbidden, PlatformError: a resource cannot be read.
@@ -57,7 +60,8 @@ def find_reach(finder: Finder, storage: Storage, selector: Selector) -> list[Tar
 class _Reach(Value):
     """Finds the resources that an FIS experiment template can affect.
 
-    An unreadable resource raises an error instead of being skipped, because FIS might still select it.
+    If a resource cannot be read, this class raises an error. Skipping the resource would be unsafe, because FIS might
+    still select it.
     """
 
     finder: Finder

@@ -87,7 +87,7 @@ class Filter(Value):
 
 
 class TemplateTarget(Value, rename="camel"):
-    """One target of a template: which resources FIS may choose, and how many of them."""
+    """A target in an FIS experiment template, which defines the eligible resources and how many to select."""
 
     resource_type: str
     resource_arns: tuple[str, ...] = ()

@@ -24,8 +24,8 @@ class Resources(ABC):
     - ``is_marked_by_tags``: whether active faults leave tags on these resources, which recovery must search for.
     - ``trial_reads``: cheap requests, as ``{action: parameters}``. `simian check` sends them to verify that it has
       permission to find these resources.
-    - ``fault_reads``: like ``trial_reads``, but for read actions that only faults need. They are tested if such a fault
-      is configured.
+    - ``fault_reads``: like ``trial_reads``, but for read actions that only faults need. They are tested only if a
+      configured fault needs them.
     - ``trial_changes``: write actions that `simian check` can test on a nonexistent resource. In their parameters,
       ``{name}`` is replaced by an unused name.
     - ``acts_on``: the ARN patterns that `simian iam` allows for each write action. Other actions are allowed on ``*``.

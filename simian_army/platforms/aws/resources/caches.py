@@ -109,7 +109,8 @@ def _read(region_client: RegionClient, name: str) -> Obj | None:
 def _tagged(region_client: RegionClient, group: Obj) -> Obj | None:
     """Return a replication group with its tags added, or None if the group was just deleted.
 
-    If the tags are temporarily unavailable, the result includes the reason instead.
+    If the tags are temporarily unavailable, the group is returned with no tags, and its ``LABELS_LATER`` entry explains
+    why.
     """
     try:
         answer = region_client.read("elasticache", "ListTagsForResource", ResourceName=group["ARN"])

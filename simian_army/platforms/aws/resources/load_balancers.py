@@ -116,7 +116,7 @@ class TargetGroups(Resources):
 
 
 def target_groups(region: AwsRegion, **which: Any) -> list[Obj]:
-    """Return the target groups of the region, or those that match these DescribeTargetGroups parameters."""
+    """Return the region's target groups, filtered by any ``DescribeTargetGroups`` parameters in ``which``."""
     try:
         return region.each("elbv2", "DescribeTargetGroups", "TargetGroups", **which)
     except Gone:
@@ -136,7 +136,7 @@ def groups_behind(region: AwsRegion, balancer: str) -> list[Obj]:
 
 
 def targets_of(region: AwsRegion, group: Json) -> list[Obj]:
-    """Return the targets of a target group, each with its health."""
+    """Return the targets registered in a target group, along with their health."""
     answer = region.read("elbv2", "DescribeTargetHealth", TargetGroupArn=group["TargetGroupArn"])
     return list(answer.get("TargetHealthDescriptions") or ())
 
@@ -164,7 +164,11 @@ def _balancers(region: AwsRegion, **which: Any) -> list[Obj]:
 
 
 def _with_tags(region: AwsRegion, objs: Sequence[Obj], key: str) -> list[Obj]:
-    """Return the objects with their tags, omitting any that were just deleted. ``key`` names their ARN field."""
+    """Fetch each resource's tags, and return copies of the resources with a ``Tags`` field added.
+
+    Resources that have been deleted in the meantime are omitted. ``key`` is the name of the field that contains the
+    ARN.
+    """
     arns, tags = [obj[key] for obj in objs], dict[str, Mapping[str, str]]()
     for start in range(0, len(arns), _ARNS_PER_REQUEST):
         tags |= _tags(region, arns[start : start + _ARNS_PER_REQUEST])
