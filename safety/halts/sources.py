@@ -18,7 +18,7 @@ from simian_army.core.values import Value
 
 
 class LedgerSource(Value):
-    """A halt source backed by the ledger. A HALTED event halts the fleet until a RESUMED event follows."""
+    """A halt source backed by the ledger. A HALTED event stops all faults until a RESUMED event follows."""
 
     ledger: Ledger
     event_factory: EventFactory

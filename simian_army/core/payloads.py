@@ -381,7 +381,10 @@ class IntentData(FaultData):
 
     @property
     def is_held(self) -> bool:
-        """True if the fault has to be reverted. This checks only that undo data is present, not that it is valid."""
+        """True if the fault stays active until it is reverted.
+
+        This checks only that undo data is present, not that it is valid.
+        """
         return self.data.get("undo") is not None
 
     @property

@@ -185,7 +185,7 @@ def _result(metric: Metric, found: Classification) -> MetricResult:
         return MetricResult(metric.name, metric.role, "missing", "no data")
     status: MetricStatus = "ok" if found.label == "Pass" else "harmed"
     ends = sorted((abs(found.low), abs(found.high)))
-    reason = f"{ends[0]:.3g} to {ends[1]:.3g} {'lower' if found.label == 'Low' else 'higher'} in the affected group"
+    reason = f"{'lower' if found.label == 'Low' else 'higher'} in the affected group by {ends[0]:.3g} to {ends[1]:.3g}"
     if found.label == "Pass":
         reason = "no regression is both statistically significant and larger than the threshold"
     ratio = found.effect if metric.absolute is None and is_number(found.effect) else None

@@ -229,7 +229,7 @@ class Recovery(Struct):
 
 
 def _end_reason(event: AuditEvent, phase: Phase, now: datetime, revert_proof: str) -> Reason:
-    """Return why an active fault must end immediately, even before its deadline; empty if it may continue."""
+    """Return the reason to end an active fault immediately, or an empty reason if the fault may continue."""
     if revert_proof:  # this text is unsigned, so the fault holder reverts again and verifies
         return reverted_by_watchdog(revert_proof)
     if phase is Phase.INTENDED:

@@ -2,9 +2,9 @@
 
 A monkey moves up one stage after enough consecutive passing runs, and down one stage after a failure.
 
-The current stage is computed from past runs in the ledger, but the full history is not needed, because enough
-consecutive passes always bring a monkey to the last stage. We therefore start by loading only the runs around the
-latest failure, and then read new runs as they are recorded.
+The current stage is computed from past runs in the ledger. A long enough streak of passes always takes a monkey to the
+last stage, so runs before such a streak do not matter. We therefore load only enough runs before and after the latest
+failure to determine the stage, and then read new runs as they are recorded.
 """
 
 from __future__ import annotations

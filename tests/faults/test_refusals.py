@@ -219,7 +219,7 @@ REFUSED: dict[str, list[tuple[FakePort, Json, str]]] = {
         (
             pod(nodeName="n1"),
             {"millicores": 0},
-            "millicores is 0; use a whole number of thousandths of a core from 10",
+            "millicores is 0; use a whole number of millicores from 10",
         ),
         (pod(), {}, "the pod is not scheduled"),
     ],

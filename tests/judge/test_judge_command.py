@@ -98,7 +98,7 @@ def test_the_rules_of_kayenta_give_its_score(tmp_path: Path) -> None:
     done = run_simian("judge", new, old, "--kayenta", cwd=tmp_path)
     assert (done.returncode, done.stdout.splitlines()[-1]) == (
         FAIL,
-        "fail: latency regressed: 0.0972 to 0.103 higher in the affected group; the score is 0 (pass: 95 or higher, fail: below 75)",
+        "fail: latency regressed: higher in the affected group by 0.0972 to 0.103; the score is 0 (pass: 95 or higher, fail: below 75)",
     )
 
 

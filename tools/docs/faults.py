@@ -116,7 +116,7 @@ def _facts(plugin: Plugin, shared: Collection[Sequence[str]]) -> Iterator[Sequen
         restored = ", ".join(f"`{path}`" for path in said["restores"])
         creates_pod = not restored and kind.platform == "kubernetes"
         created = " and ".join(getattr(kind, "other_marked_kinds", ())) or ("pod" if creates_pod else "")
-        deletes = f"{'cancels' if created == SHIFTS else 'deletes'} the {created} that it created" if created else ""
+        deletes = created and ("cancels the shift" if created == SHIFTS else f"deletes the {created} that it created")
         if restored or deletes:
             yield "revert", "; ".join(filter(None, [restored and f"restores {restored}", deletes]))
         if said["alone"] != STAYS:

@@ -90,7 +90,7 @@ class CachedGuard(Value):
         target = scene.fault.target
         cached_platform = self.cached_platforms[target.platform]
         if not cached_platform.knows(target):
-            reason = "not checked: the plan reached its limit on how many targets it can look up"
+            reason = "not checked: `simian plan` reached its target lookup limit"
             return Verdict(self.name, allowed=True, reason=reason)
         if not self.once:
             return self.guard(scene)
@@ -171,7 +171,7 @@ class Simulation(Struct):
     def fire(self, name: str, at: datetime) -> Forecast:
         """Simulate the named monkey's run at the time ``at``, and return its forecast.
 
-        Call this in chronological order, because each run takes the faults of earlier runs into account.
+        Simulate runs in chronological order, because each run takes the faults of earlier runs into account.
         """
         self.simulated_ledger.advance(at)
         entry, context = self.entries[name], replace(self.context, clock=FrozenClock(at))

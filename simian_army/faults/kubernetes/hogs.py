@@ -124,7 +124,7 @@ class CpuHog(HogFault):
     name = "cpu-hog"
     unavailable = NOBODY
     params = {
-        "millicores": Param(int, "CPU to use", default=1000, least=10, most=64_000, unit="thousandths of a core"),
+        "millicores": Param(int, "CPU to use", default=1000, least=10, most=64_000, unit="millicores"),
         **HogFault.params,
     }
 

@@ -137,7 +137,7 @@ class KubernetesClient:
         except OSError as error:
             raise self._no_answer(call, error) from error
         except ValueError:  # the error message may contain the token
-            raise PlatformError(f"{self.host}: {call}: the request or its response is invalid") from None
+            raise PlatformError(f"{self.host}: {call}: could not build the request or parse the response") from None
 
     def read_object(self, call: Call, *, retry: bool = True) -> dict[str, Any] | None:
         """Read an object, or return None if it does not exist. With ``retry=False``, the request is sent only once.

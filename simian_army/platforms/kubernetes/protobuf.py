@@ -284,7 +284,7 @@ def _time(message: bytes) -> datetime:
 
 def _required(text: bytes) -> str:
     if not text:
-        raise ValueError("a name, UID or kind is missing")
+        raise ValueError("an object's name, UID or kind is missing")
     return text.decode()
 
 

@@ -16,7 +16,7 @@ from simian_army.testing.lifecycle import FaultHarness
 def check_mark_lost(harness: FaultHarness) -> None:
     """If the fault's annotation or tag is removed, the revert must either undo the fault or report failure.
 
-    A violation produces only a warning.
+    This check warns, but never fails.
     """
     left: list[str] = []
     with suppress(Exception):  # an exception is not a false success; other checks cover errors

@@ -49,7 +49,7 @@ class ZoneShift(Value):
 
     - Takes effect once Application Recovery Controller (ARC) has applied the shift. `hold` must be at least a minute.
     - Zonal shift must be enabled on the target. See the [other requirements](../guides/aws.md#zonal-shifts).
-    - On an EKS cluster, the pods do not have to opt in. See [who must opt in](../guides/aws.md#eks-clusters).
+    - Pods in the `all_pods_of` clusters need not opt in. See [who must opt in](../guides/aws.md#eks-clusters).
     """
 
     port: AwsPort

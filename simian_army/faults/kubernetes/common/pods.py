@@ -90,7 +90,7 @@ Its value is either a start and size (``1000650000/10000``) or a start and end (
 
 
 def pod_user(port: KubernetesCreatePort, namespace: str) -> int:
-    """Return the UID for a fault's pods: the first in the namespace's range, or ``USER`` if it has no range.
+    """Return ``runAsUser`` for a fault's pods: the first ID in the namespace's range, or else ``USER``.
 
     OpenShift assigns each namespace a UID range and rejects pods whose UID is outside that range.
 

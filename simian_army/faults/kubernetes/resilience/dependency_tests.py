@@ -184,13 +184,13 @@ def _explain_restart(pod: RunningPod, before: Mapping[str, int], after: str, *, 
         name, earlier = killed[0], before.get(killed[0], 0)
         if not pod.wait_until(lambda: pod.statuses()[name]["restartCount"] > earlier, LONGEST_GRACE + BUSY):
             return Stage(f"the kubelet began to stop container {name}, but did not restart it", is_complete=False)
-        evidence = f"the liveness probe restarts container {name} {after}"
+        evidence = f"the liveness probe restarted container {name} {after}"
         return Stage(evidence, weakness(WeaknessId.LIVENESS_FOLLOWS_DEPENDENCY, evidence), container=name)
     name = next(name for name, count in pod.exits().items() if count != before.get(name))
     end = pod.last_exit(name)
     if end.get("exitCode") in (137, 143, None) and end.get("reason") != "OOMKilled":
         return Stage(f"container {name} was stopped by a signal from an unknown source", is_complete=False)
-    evidence = f"container {name} exits with code {end.get('exitCode')} {after}"
+    evidence = f"container {name} exited with code {end.get('exitCode')} {after}"
     return Stage(evidence, weakness(WeaknessId.CRASHES_WITHOUT_DEPENDENCY, evidence))
 
 

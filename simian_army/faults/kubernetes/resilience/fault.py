@@ -90,7 +90,7 @@ class ResilienceTests(KubernetesFault):
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "attended": Param(
             bool,
-            "set by `simian test` to indicate a manual test. In a manual test, every Service referenced in the pod "
+            "set by `simian test`, but not by scheduled tests. If true, every Service referenced in the pod "
             "template or its ConfigMaps also counts as a dependency, and the test runs even if it could add errors "
             "to the workload's metrics",
         ),

@@ -249,8 +249,8 @@ def _judge_exit(pod: RunningPod, deleted: float, grace: int, *, is_capped: bool)
         # Native sidecars are signalled after the other containers, so they had no chance if one of those was killed.
         main = [each["name"] for each in at(pod.obj, "spec.containers") if each["name"] in killed]
         names = main or killed
-        subject = f"container {names[0]} is" if len(names) == 1 else f"containers {', '.join(names)} are"
-        return f"{subject} killed when the {grace} s grace period expires", True
+        subject = f"container {names[0]} was" if len(names) == 1 else f"containers {', '.join(names)} were"
+        return f"{subject} killed when the {grace} s grace period expired", True
     # 143 is the default action of SIGTERM, and what a JVM returns after its shutdown hooks.
     codes = sorted({int(end["exitCode"]) for end in ends.values()} - {0, 143})
     return f"exited with code {codes[0]}" if codes else "exited cleanly", False
