@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+import ast
 import subprocess
 import sys
 import warnings
@@ -226,5 +226,7 @@ def test_the_suite_needs_neither_pytest_nor_anything_else_that_we_do_not_install
     code = "import sys; sys.modules['pytest'] = None; import simian_army.testing"
     subprocess.run([sys.executable, "-c", code], check=True, timeout=60)
     files = [file.read_text() for file in Path(testing.__file__).parent.rglob("*.py")]
-    imported = {name for text in files for name in re.findall(r"^\s*(?:from|import) (\w+)", text, re.MULTILINE)}
-    assert imported - sys.stdlib_module_names == {"simian_army", "botocore"}
+    nodes = [node for text in files for node in ast.walk(ast.parse(text))]
+    modules = {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
+    modules |= {node.module for node in nodes if isinstance(node, ast.ImportFrom) and not node.level}
+    assert {name.partition(".")[0] for name in modules} - sys.stdlib_module_names == {"simian_army", "botocore"}
