@@ -276,7 +276,7 @@ class QuorumGuard(Value):
             )
         if self.whole and count.missing > 0:
             missing = (
-                f"{count.missing} {('is' if count.missing == 1 else 'are')} missing for reasons unrelated to fault "
+                f"{count.missing} {'is' if count.missing == 1 else 'are'} missing for reasons unrelated to fault "
                 "injection"
             )
             yield Refusal(f"{health.detail}, and {missing} (safety.quorum.whole)", MISSING)

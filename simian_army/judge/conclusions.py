@@ -80,7 +80,7 @@ def conclude_metric(
         alike = f", because consecutive samples are correlated and are combined in blocks of {length}"
         reason = (
             f"too few samples: found {len(differences)}, but at least {FEWEST * length} are "
-            f"required{(alike if length > 1 else '')}"
+            f"required{alike if length > 1 else ''}"
         )
         return MetricConclusion(replace(result, reason=reason), has_too_few=True)
     result, estimate = _compare(metric, pairs, result)

@@ -164,7 +164,7 @@ def test_a_revert_that_fails_is_not_called_undone_and_waits_for_people(
             assert "✗ Not reverted" in visitor.get().text
             assert UNKNOWN in visitor.get().text
             assert (
-                f"node-cordon on node node-a (run {run}) may have caused lasting damage, and recovery has not"
+                f"node-cordon on node node-a (run {run}) may have caused lasting damage, and recovery has not been confirmed"
                 in visitor.get().text
             )
 

@@ -129,7 +129,7 @@ def test_a_revert_fails_after_five_tries_on_an_object_that_keeps_changing(exampl
     kind, fault, mark = port.inject(example.fault, example.params)
     port.before_patch = [port.touch] * 5
     failed = kind.revert(fault, mark)
-    assert (failed.holds, "kept changing" in failed.detail) == (False, True)
+    assert (failed.holds, "kept changing while it was being restored" in failed.detail) == (False, True)
     port.before_patch = [port.touch] * 4
     assert kind.revert(fault, mark).holds
     assert port.without_mark() == before
@@ -148,7 +148,7 @@ def test_a_value_that_a_webhook_altered_is_reverted_at_once(example: Example) ->
         assert port.without_mark() == before
         assert port.nearby["secret"] == []
     port.before_patch = [lambda: None, *[port.touch] * 5]
-    with pytest.raises(Unknown, match="kept changing"):
+    with pytest.raises(Unknown, match="kept changing while it was being restored"):
         kind.inject(fault, mark)
 
 

@@ -127,6 +127,7 @@ def test_what_argo_added_to_the_old_pods_is_not_restored(
         set_status(canary, stableRS="hash2")
         break_page(system, page)
         assert "rolled back to revision 1, but could not skip the Rollout's steps" in outcomes(app)[0], "no controller"
+        assert "so Argo may repeat them" in outcomes(app)[0]
     restored = canary.get("Rollout", "app")["spec"]["template"]
     assert restored["metadata"]["labels"] == old["spec"]["template"]["metadata"]["labels"]
     assert restored["spec"]["affinity"] == {"podAntiAffinity": {required: [own]}}
