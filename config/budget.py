@@ -101,7 +101,7 @@ class MonkeyBudget(Section):
     )
     due_after: DueAfter = Field(
         default=None,
-        description="Prioritize opted-in groups (such as Deployments) that have gone this long without a fault.",
+        description="Prioritise opted-in groups (such as Deployments) that have gone this long without a fault.",
     )
 
 

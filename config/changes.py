@@ -128,7 +128,7 @@ class SecretReader(Struct):
 
 
 def _expect_same_key(changed: LoadedConfig, loaded: LoadedConfig) -> None:
-    """Raise ``UsageError`` if the fleet's signing key has changed.
+    """Raise ``UsageError`` if the fleet key has changed.
 
     The key cannot change while the agent runs. The old key was used to sign the ledger, as well as the annotations and
     tags that record active faults on their targets.

@@ -52,7 +52,9 @@ class ComparisonSection(JudgeSection):
         default=timedelta(seconds=8),
         gt=timedelta(0),
         le=timedelta(minutes=1),
-        description="How long to wait for metrics before returning `inconclusive`. Keep it below the caller's timeout.",
+        description=(
+            "How long to wait for metrics before returning `inconclusive`. Keep it below the rollout tool's timeout."
+        ),
     )
     secret: SecretStr = Field(
         default=SecretStr(""),

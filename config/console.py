@@ -23,7 +23,9 @@ class ConsoleSection(Section):
     )
     start: bool = Field(
         default=False,
-        description="Allow console users to start or resume game days and to lift halts. Users can always stop faults.",
+        description=(
+            "Allow console users to start or resume game days and to lift halts. Stopping faults is always allowed."
+        ),
     )
     game_days: Names = Field(
         default=(),

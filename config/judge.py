@@ -215,7 +215,7 @@ class JudgeSection(ProbeSection):
 
     def _wrong_for_cloudwatch(self) -> Iterator[tuple[str, str, str]]:
         if self.interval % timedelta(minutes=1):
-            yield "every", "must be a whole number of minutes for CloudWatch", "use a setting such as `every: 1m`"
+            yield "every", "must be a whole number of minutes for CloudWatch", "for example, set `every: 1m`"
         if any("*" in name for name in self.control):
             yield "control", "CloudWatch does not support wildcards", "list the exact names, without *"
 

@@ -225,7 +225,7 @@ def _shown(value: Any) -> Any:
 
 
 def _given(value: Any) -> Any:
-    """Prepare a configuration value for serialization, keeping only the settings that differ from their defaults.
+    """Prepare a configuration value for serialisation, keeping only the settings that differ from their defaults.
 
     Secrets are left out, and so are nested sections that contain only defaults.
     """

@@ -89,7 +89,7 @@ def _by_todays_name(value: object) -> object:
 
 
 class NoticeSection(Section):
-    """One notifier, and the events that it sends."""
+    """Settings for one notifier, including the events that trigger a notification."""
 
     use: str = Field(description="Name of the notifier, as listed by `simian plugins`.")
     on: tuple[Annotated[Phase, BeforeValidator(_by_todays_name)], ...] = Field(

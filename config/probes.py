@@ -243,7 +243,7 @@ class ProbeSection(Section):
         elif kind == "prometheus":
             yield from self._check_limits("query")
         if kind == "alertmanager" and not self.matchers:
-            yield "", "the alert matchers are missing", "use a setting such as matchers: ['severity=\"page\"']"
+            yield "", "the alert matchers are missing", "for example, set matchers: ['severity=\"page\"']"
         yield from self._check_login(kind)
         if self.always_firing and self.always_firing.names:
             yield "always_firing", "this matcher must be the same for every target", "remove the $ placeholders"

@@ -98,7 +98,7 @@ def _explain(mistake: Found, field: FieldInfo) -> Found:
 
 
 def _example(field: FieldInfo) -> str:
-    return f"use a setting such as `{field.alias}: {field.examples[0]}`" if field.examples else ""
+    return f"for example, set `{field.alias}: {field.examples[0]}`" if field.examples else ""
 
 
 def _unknown_keys(values: Mapping[str, Any], fields: Collection[FieldInfo]) -> dict[str, tuple[str, str]]:

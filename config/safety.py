@@ -61,7 +61,10 @@ class ForeignLabel(Section):
     label: str = Field(default="", description="Label key, or tag key on AWS. Set this or `annotation`.")
     annotation: str = Field(default="", description="Annotation key. Set this or `label`.")
     value: Annotated[str, BeforeValidator(_check_text)] = Field(
-        description="The value that opts a target in. With any other value, faults are denied."
+        description=(
+            "The value that the label or annotation must have to opt a target in. With any other value, faults are "
+            "denied."
+        )
     )
     faults: Names = Field(default=POD_KILLS, description="Faults that this label or annotation allows.")
 
@@ -158,7 +161,8 @@ class Quorum(Section):
     )
     spare_lone: bool = Field(default=True, description="Deny faults that would stop a group's only pod or instance.")
     whole: bool = Field(
-        default=True, description="Deny faults on groups that are missing a replica or have a rollout in progress."
+        default=True,
+        description="Deny faults on workloads and other groups that are missing a replica or are being rolled out.",
     )
     pdb: bool = Field(default=True, description="Respect PodDisruptionBudgets, even when deleting pods.")
     hpa: bool = Field(
@@ -221,7 +225,7 @@ def _why_no_gate(name: str, known: Collection[str]) -> tuple[str, str]:
 
 
 class Safety(Section):
-    """Limits and conditions for all faults."""
+    """Safety limits and preconditions that apply to every fault."""
 
     opt_in: OptIn = optional_section("Labels and annotations from other tools that also count as an opt-in.")
     blackouts: tuple[BlackoutSection, ...] = Field(

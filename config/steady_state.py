@@ -86,7 +86,7 @@ class SteadyStateSection(ProbeSection):
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "How soon the probe must pass again after the fault ends. For a one-off action such as a pod eviction, "
+            "How soon the probe must pass again after the fault ends. For a momentary fault such as a pod eviction, "
             "the time is counted from the injection. If this field is set, a failing probe does not end the fault "
             "early."
         ),
@@ -119,7 +119,7 @@ class SteadyStateSection(ProbeSection):
         if kind == "cloudwatch_metric":
             yield from self._check_limits(kind)
         if kind == "http" and self.within and self.within > LONGEST_PAGE:
-            yield "within", "must be at most 10s for an http probe", "use a setting such as `within: 500ms`"
+            yield "within", "must be at most 10s for an http probe", "for example, set `within: 500ms`"
         if self.rate == 1:
             yield (
                 "rate",

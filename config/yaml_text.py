@@ -17,7 +17,7 @@ LARGEST = 1 << 20
 """The maximum file size in bytes."""
 
 HOW_TO_WRITE = "create a configuration with `simian init -c FILE`, or pass an existing one with -c FILE"
-"""Advice for a missing or empty configuration."""
+"""The hint to show if the configuration file is missing or empty."""
 
 DEEPEST = 50
 """The maximum nesting depth of sections and lists. A real configuration has fewer than ten levels."""

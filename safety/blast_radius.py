@@ -103,7 +103,7 @@ def _fix_for(target: Target, refusals: Sequence[tuple[Target, Verdict]]) -> Fix:
 
 
 def _summary(others: Sequence[Target]) -> str:
-    """Summarize the targets that a fault affects indirectly, as in ``6 more, from shop/Deployment/cart``."""
+    """Summarise the targets that a fault affects indirectly, as in ``6 more, from shop/Deployment/cart``."""
     workloads = list(dict.fromkeys(other.group or str(other) for other in others))
     unnamed = len(workloads) - LISTED
     named = ", ".join(workloads[:LISTED]) + (f" and {counted(unnamed, 'other workload')}" if unnamed > 0 else "")

@@ -22,10 +22,10 @@ from simian_army.scheduler.working_days import Gap, Rate, WholeDays, WorkingWeek
 HOUR = timedelta(hours=1)
 
 LATE_START = timedelta(seconds=30)
-"""The maximum tolerance for timing differences when we check a cooldown or rate limit. See ``late_start``.
+"""The most that a fault may start early without violating a cooldown or rate limit. See ``late_start``.
 
 Faults start slightly after their scheduled time, so two hourly faults can be just under an hour apart. Without this
-tolerance, `cooldown: 1h` would deny every other run of a monkey with `every: 1h`.
+tolerance, `cooldown: 1h` would deny every second run of a monkey with `every: 1h`.
 """
 
 LISTED = 5
@@ -239,15 +239,16 @@ class BudgetCounter(Value):
         return f"{'monkeys[]' if self.whose else 'safety'}.budget.{name}"
 
     def _count_open(self, name: str, where: str, faults: Sequence[Attempt], limit: int) -> Count:
-        text = f"{len(faults)} of {limit} allowed faults are active{where}"
+        verb = "is" if len(faults) == 1 else "are"
+        text = f"{counted(len(faults), 'fault')} {verb} active{where}, and the limit is {limit}"
         return self._result(
             name, text, room=len(faults) < limit, fix="" if limit else f"raise {name}: a limit of 0 allows no faults"
         )
 
     def _count_begun(self, name: str, rate: Rate, period: str) -> Count:
-        counted = rate.period - late_start(rate.period)
-        begun = sum(self.scene.now - attempt.at < counted for attempt in self.spent)
-        text = f"{begun} of {rate.limit} allowed faults started in the last {period}"
+        window = rate.period - late_start(rate.period)
+        begun = sum(self.scene.now - attempt.at < window for attempt in self.spent)
+        text = f"{counted(begun, 'fault')} started in the last {period}, and the limit is {rate.limit}"
         fix = f"wait, or raise {name}" if rate.limit else f"raise {name}: a limit of 0 allows no faults"
         return self._result(name, text, room=begun < rate.limit, fix=fix, final=True)
 
@@ -291,7 +292,7 @@ class BudgetCounter(Value):
         # Count targets rather than faults: a member is unavailable only once, however many faults it has.
         others = {attempt.target for attempt in faults} - {self.scene.fault.target.id}
         most = size * percent // 100
-        share = f"the limit is {_faults(most)} at a time ({percent}% of {self._members(size, where)})"
+        share = f"the limit is {counted(most, 'fault')} at a time ({percent}% of {self._members(size, where)})"
         text = f"{share}, and {_others(len(others))} active" if most else share
         count = self._result(name, text, room=len(others) < most)
         return count if most else count._replace(fix=self._share_fix(name, percent, size))
@@ -349,7 +350,10 @@ class BudgetCounter(Value):
         target, needed = self.scene.fault.target, -(-100 // percent)
         if name == "max_percent" and _has_group(target):
             return more_members(target.group, plural(self._kind), size, needed)
-        return Fix("other", f"{name} rounds down to 0 faults when there are fewer than {needed} {plural(self._kind)}")
+        return Fix(
+            "other",
+            f"{name} allows no faults (it rounds down to 0) when there are fewer than {needed} {plural(self._kind)}",
+        )
 
     def _count_stopped_members(self, percent: int) -> Iterator[Count]:
         """Check ``max_percent`` for each indirectly affected group, such as a workload with pods on a drained node."""
@@ -479,10 +483,6 @@ def in_place(target: Target) -> Place:
     if _has_group(target):
         return Place(f"in {target.group}")
     return Place(f"among the {plural(target.kind)} here", is_named=False)
-
-
-def _faults(count: int) -> str:
-    return "1 fault" if count == 1 else f"{count} faults"
 
 
 def _others(count: int) -> str:

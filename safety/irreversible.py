@@ -15,7 +15,7 @@ KEY = "safety.allow_irreversible"
 
 
 class Reversibility(Value):
-    """How a target recovers from one kind of fault.
+    """Describes how a target recovers from a particular kind of fault.
 
     - ``reversible``: the fault can be reverted.
     - ``replaces``: the fault destroys its target, which a controller can then replace, as with an evicted pod.

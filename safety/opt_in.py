@@ -185,7 +185,7 @@ def _find_objection(use: str, fault: str, target: Target) -> Verdict | None:
 
 @lru_cache(maxsize=4096)
 def _short_name(key: str) -> str:
-    """Normalize a label key, so that any spelling of ``simian-army/opt-out`` gives ``optout``.
+    """Normalise a label key, so that any spelling of ``simian-army/opt-out`` gives ``optout``.
 
     Return an empty string if the key is not a Simian Army label.
     """
@@ -221,7 +221,7 @@ def _decide(labels: Mapping[str, str], keys: ConsentKeys, others: Mapping[str, F
         return LevelConsent(exact == "enabled", keys.fault, exact, _explain_value(exact), keys.fault)
     for label in labels:
         if label.startswith(keys.any_fault):
-            why = f" opts in to specific faults only, and the label for this fault ({keys.fault}) is not set"
+            why = f" opts in only to specific faults, and the label for this fault ({keys.fault}) is not set"
             return LevelConsent(False, maybe_quoted(label), labels[label], why, keys.fault)  # noqa: FBT003
     if value is not None:
         return LevelConsent(True, keys.use, value, "")  # noqa: FBT003
@@ -299,7 +299,7 @@ def _ask_owner(change: str, kind: str, name: str) -> Fix:
 
     The advice does not include a command to run, because the owner excluded the target on purpose.
     """
-    return Fix("other", f"the target was excluded on purpose: ask its owner before you {change} {_where(kind, name)}")
+    return Fix("other", f"the target was deliberately excluded: ask its owner before you {change} {_where(kind, name)}")
 
 
 def _where(kind: str, name: str) -> str:

@@ -133,7 +133,7 @@ class MtbfSchedule(Value):
 
 
 class ManualSchedule(Value):
-    """Never fires: the monkey only runs when started manually."""
+    """A schedule with no run times, for a monkey that is only started manually."""
 
     def fires(self, day: date, zone: ZoneInfo, rng: Random) -> Iterator[datetime]:
         del day, zone, rng
@@ -141,7 +141,7 @@ class ManualSchedule(Value):
 
 
 class RolloutSchedule(Value):
-    """Fires after rollouts rather than at set times. `simian_army/agent/after_rollouts.py` watches for rollouts.
+    """Fires after rollouts instead of at set times. `simian_army/agent/after_rollouts.py` watches for rollouts.
 
     ``rest`` is how long the workload must have been stable on its new revision.
     """

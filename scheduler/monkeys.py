@@ -60,7 +60,7 @@ class Monkeys(Value):
 
 
 def seed_of(fleet_seed: str, monkey: str) -> str:
-    """Return the seed for the random part of a monkey's schedule."""
+    """Return the seed used to randomise a monkey's run times."""
     return f"{fleet_seed}/{monkey}"
 
 

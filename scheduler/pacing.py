@@ -96,7 +96,7 @@ class Pacing(Value):
         seed = f"{turn.run.seed}/{turn.run.entry}/{turn.day}/{group}"
         if turn.index in _select_fires(seed, self._chance(turn.run.entry, pace), turn.count):
             return ""
-        return f"skipped at random in this run, to keep the average fault rate at {pace}"
+        return f"randomly skipped in this run to keep the average fault rate at {pace}"
 
     def rate(self, turn: Turn | None, pace: Pace) -> float:
         """Return the probability that this run picks a given workload for a fault.

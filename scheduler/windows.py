@@ -107,7 +107,7 @@ class DailyWindow(Value):
     def meant_end(self) -> str:
         """The end time that the user probably meant, such as ``14:00`` for a window that ends at 13:59.
 
-        Users who write 13:59 rarely realize that the end is exclusive. The result is empty unless the window ends one
+        Users who write 13:59 rarely realise that the end is exclusive. The result is empty unless the window ends one
         minute before a quarter hour.
         """
         hours, minutes = divmod(self.end.hour * 60 + self.end.minute + 1, 60)

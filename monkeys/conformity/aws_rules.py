@@ -151,7 +151,7 @@ class ExpectedInstance(Value):
         )
 
     def check_security_groups(self, target: Target) -> Problem | None:
-        """Report an instance that is not in a required security group, which may be given by id or by name."""
+        """Report an instance that is not in a required security group, which may be given by ID or by name."""
         found = target.facts.get("SecurityGroups")
         if not self.security_groups or not isinstance(found, list):
             return None
@@ -218,7 +218,7 @@ def rules_for(expected: ExpectedInstance) -> tuple[Rule, ...]:
         instance(
             "instance-age",
             "info",
-            "The instance has been running for a long time, so launching a replacement may no longer work.",
+            "The instance is old, so its launch settings may be outdated and a replacement may fail to start.",
             expected.check_age,
             facts=("ageDays",),
         ),

@@ -34,7 +34,7 @@ QUANTITY = "MAP"
 """The CEL type that represents a Kubernetes quantity, such as ``500m`` or ``1Gi``.
 
 Custom functions can return only JSON values, so a quantity is a map that holds the amount as a string. The string is
-normalized, so that equal amounts compare equal.
+normalised, so that equal amounts compare equal.
 """
 
 

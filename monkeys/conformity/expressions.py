@@ -134,7 +134,7 @@ def _explain(key: str, expression: str, mistakes: Sequence[tuple[int, int, str]]
 def _wrong_call(text: str, start: int, name: str) -> tuple[str, str] | None:
     """Diagnose a bad function call at offset ``start`` of a CEL expression. Return (problem, suggestion), or None.
 
-    This recognizes a known function that is called incorrectly, and an unknown function in a namespace such as
+    This recognises a known function that is called incorrectly, and an unknown function in a namespace such as
     ``math``.
     """
     if called := _IN_FAMILY.match(text, start):

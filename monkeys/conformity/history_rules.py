@@ -1,4 +1,4 @@
-"""Rules that flag a workload if it has no recent test, has an unresolved failure, or recovers more slowly."""
+"""Rules that flag workloads with no recent test, an unresolved failure, or a growing recovery time."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def check_last_fault(target: Target) -> Problem | None:
     for fault in history.faults if history else ():
         if fault.outcome == "bad" and fault.kind not in clean:
             return Problem(
-                f"the workload failed a test ({describe_fault(fault)}) and has not passed that kind of test since; "
+                f"the workload failed a test ({describe_fault(fault)}) and has not passed a retest; "
                 "fix the cause and inject the fault again",
                 simian("report {}", fault.run),
             )

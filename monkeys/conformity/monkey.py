@@ -57,7 +57,7 @@ class ConformityMonkey:
         exemptions: entries that exempt specific targets from a rule: `rule`, `targets`, `reason`, `until`.
         max_age: days after which an AWS instance is reported as old; 0 disables the check.
         tags: tags that every AWS instance must have.
-        security_groups: security groups, by id or name, that every AWS instance must be in.
+        security_groups: security groups, by ID or name, that every AWS instance must be in.
         untested_days: the rule `untested` reports workloads that have not passed a test for this many days.
 
     Raises:
@@ -252,4 +252,4 @@ def built_in_rules(untested_days: int = DEFAULT_DAYS, instance: ExpectedInstance
 RULES = built_in_rules()
 
 REASONS = {rule.name: rule.reason for rule in RULES} | {EXEMPTION: "An exemption is invalid and has no effect."}
-"""The reason why each rule matters, by rule name."""
+"""Maps each rule's name to an explanation of why the rule matters."""

@@ -46,11 +46,11 @@ NO_REASON = "no reason given"
 
 
 class Unreadable(SimianError):
-    """A halt source cannot be read, so its state is unknown."""
+    """Raised when a halt source cannot be read, so its state is unknown."""
 
 
 class HaltSource(Protocol):
-    """One place where a halt can be set.
+    """A place where a halt can be set, such as a file or a ConfigMap.
 
     - ``where``: a human-readable name for the source.
     - ``platform``: empty if the source halts the whole fleet; if it halts individual scopes (namespaces), this is the

@@ -14,7 +14,7 @@ from simian_army.safety.halts.sources import HaltSource
 TIMEOUT = 5.0
 """How many seconds to wait for a halt source to respond before treating it as unreadable."""
 INTEREST = 10.0
-"""Stop polling a namespace for halts once no caller has asked about it for this many seconds."""
+"""How many seconds to keep polling a namespace for halts after the last query about it."""
 FLEET = frozenset({""})
 """The ``scopes`` argument for reading a fleet-wide halt source.
 

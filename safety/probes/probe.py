@@ -77,10 +77,7 @@ def filled(where: str, queries: tuple[Query, ...], target: Target) -> tuple[str,
     known = values(target)
     missing = sorted({name for query in queries for name in query.names} - set(known))
     if missing:
-        advice = (
-            "remove the placeholder from the query, or use this probe only with monkeys whose targets can fill in "
-            "the placeholder"
-        )
+        advice = "remove the placeholder from the query, or restrict the probe to monkeys whose targets have this value"
         words = f"{where}: {target} has no value for ${missing[0]}; {advice}"
         return ProbeResult(fine=False, words=words, doubt=True)
     try:

@@ -222,7 +222,7 @@ CLOSE = 0.8  # minimum similarity (0 to 1) for suggesting a country for a misspe
 
 
 def _suggest_country(country: str, countries: Collection[str]) -> str:
-    """Return a "did you mean" hint with the ISO code for an unrecognized ``country`` value.
+    """Return a "did you mean" hint with the ISO code for an unrecognised ``country`` value.
 
     For example, ``Germany``, ``de`` and the Olympic code ``GER`` all lead to ``DE``.
     """

@@ -88,7 +88,7 @@ def revert_doubt(context: Context) -> str:
     records = read_records(context.loaded, context.ledger, context.clock)
     if records.error:
         return f"{problem}, and the watchdog's records cannot be read: {records.error}"
-    return f"{problem} and a different signing key; set `key` to the agent's key" if records.foreign else ""
+    return f"{problem} and a different fleet key; set `key` to the agent's key" if records.foreign else ""
 
 
 def _connect(loaded: LoadedConfig) -> HaltAnnotations:

@@ -50,7 +50,7 @@ class Reverted(Value):
 
 
 class NothingHeld(UsageError):
-    """The given run has no active fault in this fleet."""
+    """Raised when the run to revert has no active fault in this fleet."""
 
 
 def agent_runs(context: Context) -> bool:
@@ -75,7 +75,7 @@ def revert_faults(context: Context, run: str, reason: str, *, by_agent: bool) ->
 
 
 def nothing_held(run: str) -> NothingHeld:
-    """Return the error for a run that has nothing to revert."""
+    """Build the error to raise if a run has no faults to revert."""
     return NothingHeld(
         f"run {run} has no active fault; see `{simian('status')}` for active faults or `{simian('audit')}` for all runs"
     )

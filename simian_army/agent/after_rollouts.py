@@ -50,7 +50,7 @@ class AfterRollouts(Struct):
 
     - ``schedules``: the ``after: rollout`` schedules, by monkey name.
     - ``zone``: the time zone of those schedules.
-    - ``_rolling``: the uids of the workloads that are still rolling out.
+    - ``_rolling``: the UIDs of the workloads that are still rolling out.
     - ``_awaited``: the runs that cannot start yet. The workload must first be stable for the schedule's ``rest``
       period. Even then, a run starts only within the schedule's ``between`` window.
     """

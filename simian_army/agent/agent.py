@@ -49,10 +49,10 @@ ROLLOUTS_INTERVAL = 10.0
 """Seconds between checks for workloads whose rollout has completed."""
 
 ANNOUNCEMENTS_INTERVAL = 5.0
-"""Seconds between checks for runs that must be announced."""
+"""How often to check whether an upcoming run needs to be announced, in seconds."""
 
 GAME_DAYS_INTERVAL = 1.0
-"""Seconds between checks of the GameDay resources that are running."""
+"""The polling interval for running GameDay resources, in seconds."""
 
 
 class Trigger(Protocol):

@@ -56,7 +56,7 @@ The allowed delay is also capped at half of the monkey's notice period (``announ
 """
 
 COUNTED = timedelta(hours=1)
-"""The maximum time before a run at which to start simulating the schedule, when predicting the run's targets.
+"""How much of the preceding schedule to simulate when predicting a run's targets.
 
 A run's targets depend on the runs before it, but simulating every earlier run would be slow for monkeys that run
 frequently.
@@ -105,7 +105,7 @@ class Announcer(Struct):
                 self._decided.add((name, at))
 
     def _due(self, now: datetime) -> Iterator[tuple[str, datetime]]:
-        """Yield the runs that must be announced now."""
+        """Yield the upcoming runs that are now due to be announced to workload owners."""
         for name, length in self._lengths().items():
             for at in takewhile(partial(ge, now + length + AHEAD), self.upcoming(name, now)):
                 if self.agent.stopping.is_set() or not self._context.leads:
@@ -126,7 +126,7 @@ class Announcer(Struct):
         if at - now < length - min(MAX_DELAY, length / 2):
             reason = self._problems.pop(
                 (name, at),
-                f"the notification was due {span(length)} before the run, but no agent was available to send it",
+                f"no agent was available to announce the run {span(length)} in advance",
             )
             self._drop(run, f"the owners of the targets could not be notified in time: {reason}")
             return True

@@ -29,6 +29,6 @@ class NullAudience:
         return False
 
     def tell(self, event: AuditEvent) -> str:
-        """Send nothing, and return the reason why no notification can be sent."""
+        """Return an error message instead of sending the notification."""
         del event
         return "this process does not send notifications"

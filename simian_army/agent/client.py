@@ -102,7 +102,7 @@ class AgentClient(Value):
 
 
 def no_answer(seconds: float) -> UsageError:
-    """Return the error for an agent that does not respond."""
+    """Build the error to raise if the agent does not respond."""
     return UsageError(
         f"the agent did not respond within {seconds:.0f} s. Run `{simian('status')}` to check that it is running. If "
         "it is, this command and the agent are probably using different ledgers: see "

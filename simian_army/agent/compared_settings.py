@@ -55,7 +55,7 @@ class ComparedSettings(Value):
 def other_settings(
     agent: str, different: Sequence[str], advice: str = "use the agent's configuration file"
 ) -> UsageError:
-    """Return the error for a run that is refused because the command's settings differ from the agent's.
+    """Build the error that rejects a run because the command's settings differ from the agent's.
 
     ``agent`` is the first sentence of the message, such as "the agent NAME is using FILE".
     """

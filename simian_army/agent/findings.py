@@ -40,7 +40,7 @@ Any other severity, including one defined by a plug-in, has rank 0.
 
 
 class FindingsPublisher(Value):
-    """Publishes the findings of each run. ``reports`` writes policy reports, and is None if they are disabled."""
+    """Publishes each run's findings. ``reports`` writes policy reports, and is None if they are disabled."""
 
     ledger: Ledger
     event_factory: EventFactory
@@ -133,7 +133,7 @@ def _previous_problems(ledger: Ledger, run: Run, now: datetime) -> list[Problem]
 
 
 def _previous_run(ledger: Ledger, run: Run, since: datetime) -> str:
-    """Return the id of the monkey's previous run that checked all targets; empty if there was none."""
+    """Return the ID of the monkey's previous run that checked all targets; empty if there was none."""
     fired = ledger.query(entry=run.entry, phase=Phase.FIRED, since=since)
     runs = [event.run for event in fired if event.run != run.id and _saw_all(RunData.of(event))]
     return runs[-1] if runs else ""

@@ -53,7 +53,7 @@ Kept: TypeAlias = Mapping[str, dict[str, Any]]
 
 
 class Release(Value):
-    """The software that one revision of a workload runs.
+    """Identifies the images and commit of one revision of a workload.
 
     - ``revision``: the revision number, or for a StatefulSet the name of its ControllerRevision.
     - ``images``: the image of each container.
@@ -105,7 +105,7 @@ class RevisionReader(Struct):
     - ``optional``: the kinds to read in addition to Deployments and StatefulSets (DaemonSets, Argo Rollouts or both).
     - ``left_out``: the last error for each kind that could not be read.
     - ``commit_annotations``: the annotations that may hold a release's commit.
-    - ``_releases``: a cache of ReplicaSets and ControllerRevisions, by kind and uid. A workload's entries are refreshed
+    - ``_releases``: a cache of ReplicaSets and ControllerRevisions, by kind and UID. A workload's entries are refreshed
       only when its state changes.
     """
 
@@ -171,7 +171,7 @@ class RevisionReader(Struct):
         return [revision for revision in found if revision]
 
     def _kept_releases(self, kind: str, workloads: Sequence[Target]) -> Mapping[str, Sequence[Release]]:
-        """Return each workload's revision history, keyed by the workload's uid.
+        """Return each workload's revision history, keyed by the workload's UID.
 
         This is needed for the workload kinds that do not reliably report their current revision in ``status``.
         """
@@ -284,7 +284,7 @@ def _kept_by_owner(cluster: Kubernetes, kind: str, namespace: str) -> Mapping[st
 
 
 def _list_kept(cluster: Kubernetes, kind: str, namespace: str) -> Iterator[tuple[str, str, dict[str, Any]]]:
-    """Yield (owner uid, revision, object) for each ReplicaSet or ControllerRevision in a namespace."""
+    """Yield (owner UID, revision, object) for each ReplicaSet or ControllerRevision in a namespace."""
     labels = ARGO_HASH if kind == ARGO else ""
     for obj in cluster.list_namespace("replicaset" if kind in NUMBERS else "controllerrevision", namespace, labels):
         metadata = obj["metadata"]

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class LeasePlace(Value):
-    """The possible storage locations for the leader lease, and the identity to acquire it under.
+    """Where the leader lease can be stored, and the holder name to use when acquiring it.
 
     ``ledger`` is the database URL, ``lock`` is the path of the lock file, and ``actor`` is the name to record as the
     holder.

@@ -18,7 +18,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
     "Get started": {
         "demo": "Inject a few faults into a small simulated cluster.",
         "sandbox": "Try out the web console on a simulated cluster.",
-        "init": "Create a starter configuration file and the fleet's signing key.",
+        "init": "Create a starter configuration file and the fleet key.",
         "check": "Check configuration, connections and permissions.",
         "rbac": "Print the Kubernetes permissions that this configuration needs.",
         "iam": "Print the AWS IAM policy that this configuration needs.",
@@ -38,7 +38,7 @@ GROUPS: Mapping[str, Mapping[str, str]] = {
         "serve": "Serve canary verdicts over HTTP, for Argo Rollouts and Flagger.",
     },
     "Inject faults": {
-        "test": "Find a workload's weaknesses and try fixes, using an extra pod.",
+        "test": "Find a workload's weaknesses and try out fixes on a test pod.",
         "run": "Run the agent, which injects faults on schedule.",
         "once": "Run a monkey once, immediately.",
         "gameday": "Run the steps of a game day file in order.",

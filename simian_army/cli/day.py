@@ -45,14 +45,13 @@ def day(
             "--step",
             metavar="STEP",
             min=1,
-            help="The number of the step you expect the command to affect. If it would affect another step, the "
-            "command is rejected. Ignored for `stop` and `watch`.",
+            help="Reject the command unless it applies to this step number. Ignored for `stop` and `watch`.",
         ),
     ] = None,
     reason: Reason = "",
     as_json: AsJson = False,
 ) -> int:
-    """Send a command to the running game day, wherever it was started. Exit code 3: the command does not apply now.
+    """Send a command to the running game day. Exit code 3 means that the command is not valid in its current state.
 
     \b
     pause     wait before the next step

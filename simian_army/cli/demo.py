@@ -183,7 +183,7 @@ def _events(app: App, outcome: Outcome, phase: Phase) -> list[AuditEvent]:
 
 
 def _took(app: App, end: AuditEvent) -> float:
-    """Return the seconds from a fault's injection to its end, according to the ledger."""
+    """Return how long a fault lasted, in seconds, according to the ledger."""
     (begun,) = app.context.ledger.query(run=end.run, phase=Phase.INJECTED)
     return (end.at - begun.at).total_seconds()
 

@@ -64,7 +64,7 @@ def init(
         typer.Option(
             "--key-secret",
             metavar="NAME/KEY",
-            help="Store the signing key in this Secret instead of creating files. Use this option only inside a pod.",
+            help="Store the fleet key in this Secret instead of creating files. Use this option only inside a pod.",
         ),
     ] = "",
     copy_in: Annotated[
@@ -72,11 +72,11 @@ def init(
         typer.Option(
             "--copy-in",
             metavar="NAMESPACE",
-            help="Back up the signing key to a Secret in this namespace. If a backup exists, reuse that key.",
+            help="Back up the fleet key to a Secret in this namespace. If a backup exists, reuse that key.",
         ),
     ] = "",
 ) -> None:
-    """Create a commented configuration file and a signing key. Existing files are never overwritten."""
+    """Create a commented configuration file and a fleet key. Existing files are never overwritten."""
     if key_secret:
         from simian_army.monitoring import log
 
@@ -116,7 +116,7 @@ def _write_to_secret(name: str, field: str, copy_in: str) -> str:
 
 
 def write_key(port: SecretsPort, namespace: str, name: str, field: str, copy_in: str = "") -> str:
-    """Store the fleet's signing key in a Secret, unless the Secret already has one. Return a message for the user.
+    """Store the fleet key in a Secret, unless the Secret already has one. Return a message for the user.
 
     If ``copy_in`` is given, the key is backed up in that namespace. The backup matters if the fleet's namespace is
     deleted while faults are active: a reinstalled agent needs the same key to recognise those faults as its own.
@@ -141,5 +141,5 @@ def write_key(port: SecretsPort, namespace: str, name: str, field: str, copy_in:
     except Conflict:  # another process wrote a key first
         return write_key(port, namespace, name, field, copy_in)
     if written:
-        return f"{place} already contains a signing key"
-    return f"wrote {'the previous signing key' if copied else 'a new signing key'} to {place}"
+        return f"{place} already contains a fleet key"
+    return f"wrote {'the previous fleet key' if copied else 'a new fleet key'} to {place}"

@@ -56,7 +56,8 @@ def judge(
     unaffected: Annotated[
         str,
         typer.Argument(
-            metavar="OLD", help="The old release, which runs alongside the new one. Specify it in the same way as NEW."
+            metavar="OLD",
+            help="The old release to compare against, in the same format as NEW. It runs alongside the new release.",
         ),
     ],
     *,
@@ -147,7 +148,7 @@ def judge(
         typer.Option(
             "--history",
             metavar="FILE",
-            help="Keep a history of results in this file, and fail if small regressions add up across releases.",
+            help="Store results in this file, and fail if small regressions accumulate across releases.",
         ),
     ] = None,
     release: Annotated[
@@ -155,8 +156,10 @@ def judge(
         typer.Option(
             "--release",
             metavar="NAME",
-            help="The name to record for the new release in the --history file. Use this if NEW is a generic name, "
-            "such as canary.",
+            help=(
+                "The name to record for the new release in the --history file. Use this option if NEW is a generic "
+                "name, such as canary."
+            ),
         ),
     ] = None,
     previous: Annotated[

@@ -113,7 +113,7 @@ def _undo(plugin: Plugin) -> Iterator[str]:
         over = (
             "is a one-time action that runs to completion on its own"
             if plugin.options.effect_takes
-            else "is momentary (a one-time action)"
+            else "is a one-time action"
         )
         yield f"The fault {over}, so there is nothing to revert."
     elif about:

@@ -59,9 +59,10 @@ def revert(
         bool,
         typer.Option(
             "--force",
-            help="Mark the run's faults as ended without reverting them, and list the changes left in place. If the "
-            "run has stuck faults (repeated attempts to revert them failed), this applies only to those faults. "
-            "Requires --reason.",
+            help=(
+                "Close the run's faults without reverting them, and list the changes left in place. If any of the "
+                "faults are stuck (repeated reverts failed), only those are closed. Requires --reason."
+            ),
         ),
     ] = False,
     config: ConfigFiles = DEFAULT_CONFIGS,

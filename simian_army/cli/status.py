@@ -178,7 +178,7 @@ def _print_pending(pending: Sequence[PendingApproval], gone: frozenset[tuple[str
 
 
 def _gone_targets(context: Context, pending: Sequence[PendingApproval]) -> frozenset[tuple[str, str]]:
-    """Return the keys of the pending faults whose target is known to have been deleted."""
+    """Return the keys of the faults awaiting approval whose targets are known to have been deleted."""
     gone: set[tuple[str, str]] = set()
     if not pending or context.loaded.settings.platforms.embedded:  # embedded platforms belong to another process
         return frozenset()

@@ -273,7 +273,7 @@ class _Printer(Value):
         _print_changes(advice(answer, self.commands).changes, 2)
 
     def _print_runs(self, runs: Sequence[LaterAnswer], denying: Sequence[str], approved: str) -> None:
-        """Print whether the fault would be allowed in these upcoming runs, which all have the same result.
+        """Print whether the fault would be allowed in a group of upcoming runs that share the same forecast.
 
         If a guard allows the fault now but would deny it in these runs, also print that guard's reason.
         """

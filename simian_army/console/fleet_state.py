@@ -114,7 +114,7 @@ class FleetState(Value):
 
 
 def fleet_halt_in(answers: Sequence[SourceAnswer]) -> Halt | None:
-    """Return the first fleet-wide halt that these sources report."""
+    """Return the first fleet-wide halt reported by the given halt sources."""
     return next((halt for answer in answers for halt in answer.halts if not halt.scope), None)
 
 

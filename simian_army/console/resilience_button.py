@@ -47,7 +47,7 @@ class ResilienceButton(Struct):
         The workload's page shows the test's progress and result.
 
         Raises:
-            SimianError: the id does not name a workload, or the console is shutting down.
+            SimianError: the ID does not name a workload, or the console is shutting down.
         """
         group, test = visit.values.get("id", ""), _StartedTest()
         if group.count("/") != 2 or not group.isprintable():

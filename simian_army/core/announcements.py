@@ -1,7 +1,7 @@
 """Announce a run's faults to workload owners in advance. The run may then inject only the announced faults.
 
 Once all of its notifications have been sent, an announcement is stored in the ledger as an ANNOUNCED event, so that it
-survives a crash or a change of leader. The event has no run id, because the run may never start.
+survives a crash or a change of leader. The event has no run ID, because the run may never start.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ LONGEST_AHEAD = timedelta(days=1)
 class AnnouncedFault(NamedTuple):
     """The kind of fault that was announced, and where it may be injected.
 
-    ``place`` is the target's group. For a standalone target, it is the target's id.
+    ``place`` is the target's group. For a standalone target, it is the target's ID.
     """
 
     kind: str
@@ -78,7 +78,7 @@ class Announcement(Value):
 
 
 def group_or_id(target: Target) -> str:
-    """Return a target's group, or its id if it has no group.
+    """Return a target's group, or its ID if it has no group.
 
     Announcements refer to the group where possible, because a pod may be replaced before the run starts.
     """

@@ -14,7 +14,7 @@ from simian_army.core.printed_commands import kubectl
 from simian_army.core.values import Value
 
 APPROVE = "simian-army/approve"
-"""The annotation that approves runs. Its value is a list of run ids, separated by commas or spaces.
+"""The annotation that approves runs. Its value is a list of run IDs, separated by commas or spaces.
 
 The annotation is set on the target's namespace, or on the target itself if the target is a node.
 """
@@ -35,7 +35,7 @@ class ApprovalObject(NamedTuple):
 
 
 class Approval(Value):
-    """The parsed approval annotation. ``runs`` holds the ids of the runs that it approves.
+    """The parsed approval annotation. ``runs`` holds the IDs of the runs that it approves.
 
     ``by`` is the annotation's field manager, and ``at`` is the time of the write, as recorded by the API server. They
     are informational, and do not prove who gave the approval.
@@ -60,7 +60,7 @@ class PendingApproval(Value):
 
     @property
     def key(self) -> tuple[str, str]:
-        """The run id and target id, which identify the pending fault."""
+        """The run ID and target ID, which identify the pending fault."""
         return self.run.id, self.fault.target.id
 
     @property
@@ -122,7 +122,7 @@ def from_event(event: AuditEvent) -> PendingApproval:
 
 
 def answered_faults(ledger: Ledger, runs: Iterable[str]) -> set[tuple[str, str]]:
-    """Return the run id and target id of every fault in these runs that no longer awaits approval.
+    """Return the run ID and target ID of every fault in these runs that no longer awaits approval.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -42,7 +42,7 @@ class AwaitedRun(Value):
     def event(self, event_factory: EventFactory, key: str) -> AuditEvent:
         """Return the ledger event that records this run. ``key`` prevents duplicates; get it from ``key_for``.
 
-        The event has no run id, because the run may never start.
+        The event has no run ID, because the run may never start.
         """
         workload = self.workload
         data = FindingData(

@@ -268,7 +268,7 @@ class Spool(Protocol):
         ...
 
     def add(self, *events: AuditEvent) -> None:
-        """Add the events, in order. They are on disk when this returns."""
+        """Append the events to the spool, in order, and flush them to disk."""
         ...
 
     def read(self) -> tuple[Sequence[AuditEvent], int]:

@@ -150,7 +150,7 @@ class NoLedger(LedgerError):
 
 
 class AlreadyThere(LedgerError):
-    """The ledger already has an event with this key."""
+    """The ledger already has an event with the same deduplication key."""
 
 
 class NotLeader(SimianError):

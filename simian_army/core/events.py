@@ -66,7 +66,7 @@ class AuditEvent(RenamedValue):
     """One row of the ledger.
 
     - ``actor``: who acted, as ``user@host``. ``entry``: the monkey's configured name; empty if there is none.
-    - ``target``: the target's id; empty if the event has no target.
+    - ``target``: the target's ID; empty if the event has no target.
     - ``dry_run``: the event is from a dry run. ``embedded``: it is from an embedded platform, such as the demo's.
     - ``config``: the digest of the configuration.
     - ``key``: if set, the ledger rejects a second event with the same key.
@@ -94,7 +94,7 @@ class Run(Value):
 
     - ``entry``: the monkey's name in the configuration.
     - ``at``: the time for which the run was scheduled or requested.
-    - ``digest``: the SHA-256 of the sorted candidate ids.
+    - ``digest``: the SHA-256 of the sorted candidate IDs.
     - ``request``: the ledger row of the request that started the run; None for a scheduled run.
     - ``dry_run``: True for a dry run.
     - ``only_in``: the only namespace that the faults may harm; empty if unrestricted. This is checked again after a
@@ -131,7 +131,7 @@ class HeldFault(Value):
 
     @property
     def key(self) -> tuple[str, str]:
-        """The run id and target id, which identify the fault in the ledger."""
+        """The run ID and target ID, which identify the fault in the ledger."""
         return self.run.id, self.fault.target.id
 
 
@@ -154,12 +154,12 @@ class Attempt(RenamedValue):
 
     - ``at``: when the fault was recorded, just before its injection. ``phase``: its latest phase.
     - ``open``: True until the ledger records an event that ends the fault (see ``ENDS``).
-    - ``target``, ``name``: the target's id and display name. ``places``: its node, zone and region at the time.
+    - ``target``, ``name``: the target's ID and display name. ``places``: its node, zone and region at the time.
     - ``groups``: the workloads, besides the target's own, that are expected to recover from the fault.
     - ``since``: when the fault became STUCK; None if it is not stuck.
     - ``stopped``: set if this fault caused a failure that still blocks new faults on the target's group. The block
       lasts until a user runs `simian analyse`.
-    - ``cluster``: the uid of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
+    - ``cluster``: the UID of its Kubernetes cluster; empty on other platforms, or if it was not recorded.
     """
 
     run: str
@@ -224,7 +224,7 @@ def _target_row(target: Target) -> TargetRow:
 
 
 def target_name(event: AuditEvent) -> str:
-    """Return the display name of an event's target, falling back to its id. Empty if the event has no target."""
+    """Return the display name of an event's target, falling back to its ID. Empty if the event has no target."""
     about = EventData.of(event).target
     return about.name if about else event.target
 
@@ -290,7 +290,7 @@ def fault_json(fault: Fault, deadline: datetime) -> dict[str, Any]:
 def _origin_of(data: IntentData) -> Identity | None:
     """Return the cluster in which a fault was injected, or None if it was not recorded.
 
-    Earlier releases recorded only the cluster's uid, or nothing at all.
+    Earlier releases recorded only the cluster's UID, or nothing at all.
     """
     if data.origin:
         found = OriginRow.from_json(data.origin.data, strict=True)
@@ -378,7 +378,7 @@ means that there was not enough evidence to decide.
 """
 
 WITHOUT_EFFECT = "the fault had no effect"
-"""The message for a fault whose effect was never observed."""
+"""The message to show if a fault's effect was never observed."""
 
 
 SEVERITIES = {Phase.STUCK: "error", Phase.FAILED: "error", Phase.HALTED: "warning", Phase.UNKNOWN: "warning"}

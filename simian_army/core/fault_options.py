@@ -29,6 +29,9 @@ TARGET, NOBODY, BLAST_RADIUS = "target", "nobody", "blast_radius"
 A fault may take down its target, nothing at all, or its blast radius (the other objects that it affects).
 """
 
+NOTHING_TO_REVERT = "nothing to revert, because the fault is a one-time action"
+"""The default ``without_agent`` text for momentary faults, such as an eviction."""
+
 STAYS = "the fault stays active until you revert it or restart the agent"
 """The warning about what happens to an active fault if both the agent and the watchdog die.
 

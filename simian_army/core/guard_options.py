@@ -17,7 +17,7 @@ ChangeTime: TypeAlias = Callable[[Target, datetime], "datetime | None"]
 HistoryStart: TypeAlias = Callable[[datetime], datetime]
 
 FLAGS = ("early", "while_held", "when_recorded", "same_later", "temporary", "faults_only")
-"""The boolean guard options."""
+"""The names of the guard options that take a boolean value."""
 
 
 def _always_differs(_target: Target, _now: datetime) -> bool:
@@ -54,7 +54,7 @@ class GuardOptions(Value):
     For ``early`` guards, which may be called for thousands of targets:
 
     - ``differs``: a method that returns True if a target must be checked individually, because the verdict may depend
-      on its id, name, age or ``Target.facts``. Targets for which it returns False share one verdict if they have the
+      on its ID, name, age or ``Target.facts``. Targets for which it returns False share one verdict if they have the
       same workload and labels. Set ``differs`` to None if no target needs an individual check. By default, every target
       is checked individually.
     - ``changes``: a method that returns the first time after ``now`` at which a target's verdict may change, or None

@@ -212,7 +212,7 @@ def _translate(error: BaseException, timeout: float, *, sent: bool) -> HttpError
 
 
 class _Exchange(Struct):
-    """The state of the request that the current thread is sending."""
+    """Thread-local state for the HTTP request in progress."""
 
     deadline: float
     sent: bool = False

@@ -1,7 +1,7 @@
 """Sign and verify marks: records left on the targets of active faults, so that any process can revert those faults.
 
-Anyone who can edit the target can read its mark, but forging one requires the fleet's signing key. Each mark includes
-an HMAC over its content and the target's id.
+Anyone who can edit the target can read its mark, but forging one requires the fleet key. Each mark includes
+an HMAC over its content and the target's ID.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ def verify(key: bytes, mark: Mark, target: Target, fleet: str) -> bool:
 
 
 def verify_for_id(key: bytes, mark: Mark, target_id: str, fleet: str) -> bool:
-    """Check a mark's signature. Return True if ``fleet`` signed the mark with ``key`` for the target with this id."""
+    """Check a mark's signature. Return True if ``fleet`` signed the mark with ``key`` for the target with this ID."""
     if not key or mark.fleet != fleet:
         return False
     return hmac.compare_digest(_mac(key, mark, target_id).encode(), mark.mac.encode(errors="surrogatepass"))
@@ -170,14 +170,14 @@ def _metadata_part(obj: Json, name: str) -> dict[str, Any]:
 SIGNED_FOR = "struck"
 """The key in a mark's undo data that identifies the fault's target.
 
-The target's id is part of the signed data. It is stored here so that the mark can also be verified on objects other
+The target's ID is part of the signed data. It is stored here so that the mark can also be verified on objects other
 than the target.
 """
 
 MARKED_OBJECTS = "bearers"
 """The undo data key that lists the objects that a fault annotates in addition to its target.
 
-Existing objects are listed by uid. Objects that the fault creates are listed as ``kind/namespace/name``.
+Existing objects are listed by UID. Objects that the fault creates are listed as ``kind/namespace/name``.
 """
 
 
@@ -198,10 +198,10 @@ def created_object_name(fault: Fault) -> str:
 
 
 def signed_target_id(mark: Mark, uid: str, place: str) -> str:
-    """Return the target id that was used to sign an object's fault annotation (``mark``).
+    """Return the target ID that was used to sign an object's fault annotation (``mark``).
 
-    Usually the object is the fault's target, so the id is its own ``uid``. However, a fault can annotate other objects
-    too. If ``mark.undo`` lists this object, by ``uid`` or by ``place`` (``kind/namespace/name``), return the target id
+    Usually the object is the fault's target, so the ID is its own ``uid``. However, a fault can annotate other objects
+    too. If ``mark.undo`` lists this object, by ``uid`` or by ``place`` (``kind/namespace/name``), return the target ID
     stored in ``mark.undo`` instead.
     """
     target, objects = mark.undo.get(SIGNED_FOR), mark.undo.get(MARKED_OBJECTS)
@@ -254,7 +254,7 @@ def _body(mark: Mark) -> dict[str, Any]:
 
 def _mac(key: bytes, mark: Mark, target_id: str) -> str:
     if not key:
-        raise UsageError("the signing key is empty: create one with `simian init` and set `key` in simian.yaml")
+        raise UsageError("the fleet key is empty: create one with `simian init` and set `key` in simian.yaml")
     # Signing the target's id makes a mark invalid if it is copied to another object.
     text = _canonical({**_body(mark), "target": target_id, "use": "simian-army mark 1"})
     return hmac.new(key, text.encode(), hashlib.sha256).hexdigest()

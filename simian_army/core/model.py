@@ -1,4 +1,4 @@
-"""The values shared by all components, such as targets, faults and verdicts."""
+"""The data types shared by all components, such as targets, faults and verdicts."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class Level(PublicValue):
 class Target(RenamedValue):
     """A resource that a fault can affect, such as a pod, a node or an EC2 instance.
 
-    - ``id``: the uid or ARN, never just a name.
+    - ``id``: the UID or ARN, never just a name.
     - ``scope``: the namespace, or account/region; empty for a node.
     - ``group``: the top-level owner as ``scope/Kind/name``; empty if the target has no owner.
     - ``created``: the creation time as a timezone-aware UTC datetime; None if the platform does not report it.
@@ -144,10 +144,10 @@ class Fault:
     - ``undo``: the state to restore; None until prepared. A fault that is never reverted may still record the prior
       state here.
     - ``hold``: the fault's duration; 0 for momentary faults, such as an eviction.
-    - ``slot``: a deduplication key. A run injects at most one fault with each key. If empty, the target's id is used.
+    - ``slot``: a deduplication key. A run injects at most one fault with each key. If empty, the target's ID is used.
     - ``others``: everything else the fault affects (its blast radius) at the time of the safety checks. This field is
       not stored in the ledger.
-    - ``groups``: the groups in the blast radius that are expected to recover. Unlike ``others``, these are recorded.
+    - ``groups``: the affected workloads and other groups that must recover. Unlike ``others``, these are recorded.
     - ``instead``: fallbacks. If this fault does not apply to the target, the first applicable fallback is injected.
     - ``origin``: the cluster in which the fault was injected; None if not recorded (see core/origin.py).
     """
@@ -170,7 +170,7 @@ class Finding(PublicValue):
     ``severity`` is ``info``, ``warning`` or ``error``.
 
     - ``state``: ``fix`` (something is wrong), ``prove`` (the target still has to be tested with a fault), ``proved``
-      (it passed that test, and ``proof`` is the run's id) or ``exempt`` (the owner has accepted the finding and given a
+      (it passed that test, and ``proof`` is the run's ID) or ``exempt`` (the owner has accepted the finding and given a
       reason).
     - ``remedy``: a ready-to-paste command that applies the advice in ``detail``; empty if there is none.
     - ``parts``: the relevant fields of the object, such as ``spec.replicas``; empty means the whole object.
@@ -269,7 +269,7 @@ class Halt(PublicValue):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Identity:
-    """The identity of a connected platform: ``id`` is the cluster uid or account, and ``endpoint`` is its URL.
+    """The identity of a connected platform: ``id`` is the cluster UID or account, and ``endpoint`` is its URL.
 
     ``clock`` is a reading of the platform's clock, used to measure clock skew; None if unknown. ``embedded`` is True
     for our own demo server. ``name`` is the platform's display name, such as the kubeconfig context; empty if it has
@@ -289,7 +289,7 @@ class Health(PublicValue):
     """The health of a group such as a Deployment: how many of its desired replicas (pods or instances) are ready.
 
     - ``whole``: True if the group is fully healthy; None if unknown.
-    - ``up``: the ids of the ready replicas.
+    - ``up``: the IDs of the ready replicas.
     - ``floors``: the lower limits on the group's size, such as PodDisruptionBudgets.
     - ``moving``: the change in progress, such as a rollout; empty if there is none.
     - ``first``: the first replica's ordinal, where replicas are numbered as in a StatefulSet.
@@ -314,7 +314,7 @@ class Health(PublicValue):
 
     @classmethod
     def of_deleted(cls, group: object) -> Health:
-        """Return the health of a group that has been deleted."""
+        """Create the health status that represents a deleted group."""
         return cls(None, 0, 0, f"health unknown: {group} no longer exists", is_gone=True)
 
 
@@ -391,7 +391,7 @@ class Mark(PublicValue):
 
 
 class Needs(PublicValue):
-    """A monkey's declaration of the faults and data that it uses.
+    """Declares which faults and data a monkey needs.
 
     - ``faults``: the fault kinds that the monkey may propose.
     - ``kinds``: the target kinds that a read-only monkey inspects. Such a monkey sets this instead of ``faults``.

@@ -3,7 +3,7 @@
 In any other cluster, a revert would find neither the target nor the fault's annotation, and so would appear to have
 succeeded.
 
-Only Kubernetes needs this check. On AWS and toxiproxy, a target's id includes its location (the account and region,
+Only Kubernetes needs this check. On AWS and toxiproxy, a target's ID includes its location (the account and region,
 or the server), so those platforms detect a wrong connection themselves and raise ``WrongPlace``.
 """
 
@@ -26,22 +26,22 @@ from simian_army.core.values import replace
 class ClusterPlatform(Protocol):
     """A platform, such as Kubernetes, that can report which cluster it is connected to.
 
-    A target's id does not include its cluster, so these methods are needed to detect a connection to the wrong one.
+    A target's ID does not include its cluster, so these methods are needed to detect a connection to the wrong one.
     """
 
     def connection(self) -> Identity:
         """Return the API server's address and CA fingerprint, without sending a request.
 
-        The result's ``id`` is the cluster's uid if that is already known, and empty otherwise.
+        The result's ``id`` is the cluster's UID if that is already known, and empty otherwise.
         """
         ...
 
     def identities(self) -> Sequence[Identity]:
-        """Fetch the cluster's uid from the API server, and return its ``Identity`` as a one-item sequence."""
+        """Fetch the cluster's UID from the API server, and return its ``Identity`` as a one-item sequence."""
         ...
 
     def get(self, target: Target) -> Json | None:
-        """Fetch the target's Kubernetes object. Return None if this cluster has no object with the target's uid."""
+        """Fetch the target's Kubernetes object. Return None if this cluster has no object with the target's UID."""
         ...
 
 
@@ -54,7 +54,7 @@ def confirm_reverts(
     successes replaced by failures.
 
     With ``by_address``, a matching server address and CA are enough to identify the cluster. The watchdog needs this
-    because its Role cannot read the cluster's uid.
+    because its Role cannot read the cluster's UID.
     """
     if not isinstance(platform, ClusterPlatform):
         return list(results)
@@ -75,7 +75,7 @@ def check_origin(platform: object, fault: Fault, *, by_address: bool = False) ->
 
     Raises:
         WrongPlace: the platform is connected to another cluster.
-        PlatformError: the cluster's uid is temporarily unreadable.
+        PlatformError: the cluster's UID is temporarily unreadable.
     """
     origin = fault.origin
     if origin is None or not isinstance(platform, ClusterPlatform):
@@ -118,14 +118,14 @@ def was_injected_elsewhere(platforms: Mapping[str, object], intent: AuditEvent) 
 def seen_from(cluster: str, attempts: Sequence[Attempt]) -> list[Attempt]:
     """Return the faults, adjusted so that those in other clusters cannot be mistaken for faults in ``cluster``.
 
-    If a fault is in another cluster, its group and namespace are prefixed with that cluster's uid. Such faults then
+    If a fault is in another cluster, its group and namespace are prefixed with that cluster's UID. Such faults then
     match no group or namespace in ``cluster``, but still count towards fleet-wide limits.
     """
     return [_qualified(each) if is_other_cluster(each.cluster, cluster) else each for each in attempts]
 
 
 def cluster_of(identity: Identity | None) -> str:
-    """Return the cluster's uid if ``identity`` describes a real Kubernetes cluster, or else an empty string."""
+    """Return the cluster's UID if ``identity`` describes a real Kubernetes cluster, or else an empty string."""
     return Location.of(identity).cluster if identity else ""
 
 

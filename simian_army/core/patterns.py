@@ -1,4 +1,4 @@
-"""Match names, such as scopes and owners, against patterns like ``shop-*`` and ``!shop-test``."""
+"""Match names, such as those of namespaces and owners, against patterns like ``shop-*`` and ``!shop-test``."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Scopes(Value):
         return None
 
     def among(self, names: Iterable[str]) -> frozenset[str]:
-        """Return the allowed subset of these names."""
+        """Return only the names that the patterns allow."""
         return frozenset(name for name in set(names) if name in self)
 
 

@@ -73,7 +73,7 @@ class EventData(Payload):
 
     @property
     def cluster(self) -> str:
-        """The uid of the Kubernetes cluster that the event is about; empty if no cluster was recorded."""
+        """The UID of the Kubernetes cluster that the event is about; empty if no cluster was recorded."""
         location = self.location
         return location.cluster if location else ""
 
@@ -138,7 +138,7 @@ class IneligibleRow(Payload):
 
 
 class SelectedRow(Payload):
-    """A selected target's display name and id."""
+    """The display name and ID of a target that a run selected."""
 
     name: str = text("name")
     id: str = text("id")
@@ -690,14 +690,14 @@ class RequestData(EventData):
 
 
 class HeldRow(Payload):
-    """An active fault, identified by its run id and target id."""
+    """An active fault, identified by its run ID and target ID."""
 
     run: str = text("run")
     target: str = text("target")
 
 
 class RevertResponseData(EventData):
-    """The payload of a CLOSED event that responds to a revert request. It lists the active faults to be reverted."""
+    """The payload of the CLOSED event that acknowledges a revert request. It lists the active faults to be reverted."""
 
     held: Sequence[HeldRow] = rows("held", HeldRow)
 
@@ -798,7 +798,7 @@ class DayStartData(GameDayData):
 class StepStartData(GameDayData):
     """The payload for the start of a game day step.
 
-    ``run`` is the id of the step's run. It is empty if the step is sent to an agent to execute.
+    ``run`` is the ID of the step's run. It is empty if the step is sent to an agent to execute.
     """
 
     run: str = text("firing")

@@ -10,7 +10,7 @@ from importlib.metadata import Distribution, EntryPoint, distributions
 from typing import Any
 
 from simian_army.core.errors import PluginError
-from simian_army.core.fault_options import STAYS, FaultOptions, add_new_names
+from simian_army.core.fault_options import NOTHING_TO_REVERT, STAYS, FaultOptions, add_new_names
 from simian_army.core.optional_methods import HasDefaultFaults, default_fault_of
 from simian_army.core.params import Params
 from simian_army.core.protocols import FaultKind, Monkey, missing_members
@@ -42,12 +42,7 @@ _PARAMETER = re.compile(r"^    (\w+): (.*?)(?=^    \w+: |\Z)", re.MULTILINE | re
 IMPORT = 15.0  # seconds allowed for importing a third-party plug-in: large libraries on a cold disk are slow
 
 UNKNOWN_END = f"unknown; assume that {STAYS}"
-NOTHING_TO_REVERT = "nothing to revert, because the fault is a one-time action"
-"""Default descriptions of what happens to an active fault if both the agent and the watchdog die.
-
-A fault kind can override the default by setting its ``without_agent`` attribute. ``UNKNOWN_END`` is used for
-reversible faults, and ``NOTHING_TO_REVERT`` for all others.
-"""
+"""What happens to a reversible fault if both the agent and the watchdog die, unless it sets ``without_agent``."""
 
 
 class Plugin(Value):

@@ -36,7 +36,7 @@ from simian_army.core.values import PublicValue, RenamedValue, Value
 
 
 class Scene(RenamedValue):
-    """Everything that a guard can see about one fault.
+    """The input to a guard: a proposed or active fault, and the context needed to check it.
 
     - ``now``: the current time, as a timezone-aware datetime in UTC. ``fleet``: the fleet's name.
     - ``use``: the name of the monkey's plug-in. ``entry``: the monkey's name in the configuration.
@@ -198,7 +198,7 @@ class FaultKind(Protocol):
 
 
 def missing_members(plugin: object, protocol: type = FaultKind) -> list[str]:
-    """Return the protocol's members that an object or class lacks."""
+    """Return the names of the protocol members that an object or class does not implement."""
     return [name for name in vars(protocol) if not name.startswith("_") and not hasattr(plugin, name)]
 
 

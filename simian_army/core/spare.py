@@ -97,7 +97,7 @@ def about_fault(fleet: str, run_id: str, kind: str, deadline: datetime, command:
     """
     how_to_stop = f" To stop it for today:\n{command}" if command else ""
     until = f"{deadline:%Y-%m-%d %H:%M:%S} UTC"
-    return f"A test by Simian Army.{how_to_stop}\n{kind} until {until}, injected by fleet {fleet}, run {run_id}"
+    return f"Simian Army test.{how_to_stop}\n{kind} until {until}, injected by fleet {fleet}, run {run_id}"
 
 
 def stop_command(zone: tzinfo, target: Target, hold: timedelta, deadline: datetime) -> str:

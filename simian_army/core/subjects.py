@@ -52,12 +52,12 @@ class Location(Value):
 
     @property
     def cluster(self) -> str:
-        """The Kubernetes cluster's uid. Empty for other platforms and for the embedded demo cluster."""
+        """The Kubernetes cluster's UID. Empty for other platforms and for the embedded demo cluster."""
         return self.id if self.platform == "kubernetes" and not self.embedded else ""
 
 
 def is_other_cluster(recorded: str, current: str) -> bool:
-    """Return True if both cluster uids are known and differ. Early releases did not record the uid in the ledger."""
+    """Return True if both cluster UIDs are known and differ. Early releases did not record the UID in the ledger."""
     return bool(recorded and current) and recorded != current
 
 

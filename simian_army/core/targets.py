@@ -68,7 +68,7 @@ STDIN = "-"
 
 
 class SortedTargets(tuple[Target, ...]):
-    """A tuple of targets that are already sorted by id, so that a monkey need not sort them before selecting.
+    """A tuple of targets that are already sorted by ID, so that a monkey need not sort them before selecting.
 
     A forecast selects from the same targets in hundreds of simulated runs, and would take twice as long if every run
     had to check their order.
@@ -198,7 +198,7 @@ ALL_MONKEYS, THIS_MONKEY = "the configured monkeys", "this monkey"
 def resolve(name: str, found: Sequence[Target], finder: str = ALL_MONKEYS) -> Target | NamedScope:
     """Resolve a name typed by a user to one of the ``found`` targets, or to a scope such as a namespace.
 
-    - ``web-1``, ``shop/web-1``, ``pod shop/web-1`` or an id resolves to that target.
+    - ``web-1``, ``shop/web-1``, ``pod shop/web-1`` or an ID resolves to that target.
     - ``shop/web`` or ``deployment shop/web`` resolves to the member of that group whose name sorts first.
     - ``shop`` resolves to the scope.
 
@@ -270,7 +270,7 @@ def group_names(target: Target) -> tuple[str, ...]:
 
 
 def _names(target: Target) -> tuple[str, ...]:
-    """Return all of the target's names, starting with its id."""
+    """Return every name by which a user can refer to the target, starting with its ID."""
     names = (target.id, str(target), target.name, f"{target.scope}/{target.name}", f"{target.kind} {target.name}")
     aws_name = target.facts.get("Name")
     return (*names, aws_name) if isinstance(aws_name, str) else names
@@ -293,8 +293,8 @@ def _ambiguous(name: str, names: Iterable[str]) -> UsageError:
 
 def _unknown(name: str, found: Sequence[Target], scopes: set[str], finder: str) -> UsageError:
     if len(name) > LONGEST_NAME:
-        return UsageError(f"there is no target {quoted(name)}")
-    return UsageError(f"there is no target {name}; {_suggest(name, found, scopes, finder)}")
+        return UsageError(f"target {quoted(name)} was not found")
+    return UsageError(f"target {name} was not found; {_suggest(name, found, scopes, finder)}")
 
 
 def _suggest(name: str, found: Sequence[Target], scopes: set[str], finder: str) -> str:

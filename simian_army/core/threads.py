@@ -67,7 +67,7 @@ class ThreadPools:
 
 
 class Late(PluginError):
-    """A call timed out, or an earlier call is still running."""
+    """Raised when a call times out, or when an earlier call is still running."""
 
 
 class TimeLimited:

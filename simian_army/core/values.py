@@ -106,7 +106,7 @@ def replace(value: V, /, **changes: Any) -> V:
 
 
 class Names(Iterable[str], Container[str], Protocol):
-    """The possible keys of a ``LazyMapping``."""
+    """The collection of keys that a ``LazyMapping`` may contain."""
 
 
 class LazyMapping(Mapping[str, V]):

@@ -42,7 +42,7 @@ OBJECT = "object"
 """The key in ``Target.facts`` for the complete object, as the API server returns it."""
 
 OWN_NAMESPACE = "namespace"
-"""The key in ``Target.facts`` that holds the uid and Simian Army annotations of the workload's namespace."""
+"""The key in ``Target.facts`` that holds the UID and Simian Army annotations of the workload's namespace."""
 
 TODAY = "today"
 """The key in ``Target.facts`` for the current UTC date, such as ``2027-03-31``.
@@ -103,7 +103,7 @@ class Limits(Value):
 
 
 class Placement(Value):
-    """Where the ready pods run, and where else they could run.
+    """The nodes and zones where a workload's ready pods run, and how many others are available.
 
     - ``nodes``: pod names by node, such as ``{"node-1": ["web-1", "web-2"]}``.
     - ``zones``: pod names by zone. Pods on nodes without a zone are omitted.
@@ -148,7 +148,7 @@ class ServedBy(Value):
 class PastFault(Value):
     """A fault that affected the workload, and its outcome: ``clean``, ``bad`` or ``inconclusive``.
 
-    - ``kind``: the fault kind. ``run``: the id of its run.
+    - ``kind``: the fault kind. ``run``: the ID of its run.
     - ``days``: the number of days since its outcome was recorded.
     - ``seconds``: how long the workload took to recover; None if unknown.
     - ``steady_state``: ``held``, ``broken`` or ``inconclusive``; empty if it was not measured.
@@ -237,7 +237,7 @@ class MemberCount(Value):
 
     @property
     def still_ready(self) -> frozenset[str]:
-        """The ids of the pods or instances that have an active fault but are still reported as ready."""
+        """The IDs of the pods or instances that have an active fault but are still reported as ready."""
         return self.ours & self.health.up
 
     @property

@@ -34,7 +34,7 @@ the guards keep denying their faults. Without a limit, other groups might never 
 
 
 class Due(Value):
-    """The groups that are due for a fault, each with a human-readable reason."""
+    """The groups (such as Deployments) that are due for a fault, each with a human-readable reason."""
 
     groups: Mapping[str, str] = field(default_factory=dict)
 
@@ -211,7 +211,10 @@ def _event(rule: str, group: str, last: _LastEvent | None, event_factory: EventF
 def _reason(since: datetime, limit: timedelta, monkey: str) -> str:
     by = f" from {monkey}" if monkey else ""
     days = limit / timedelta(days=1)
-    return f"no fault{by} in the last {days:g} d (the `due_after` limit); opted in since {since:%Y-%m-%d %H:%M} UTC"
+    return (
+        f"no fault{by} in the last {days:g} d (the `due_after` limit), although the group has been opted in since "
+        f"{since:%Y-%m-%d %H:%M} UTC"
+    )
 
 
 def _rounds(proposals: Sequence[Fault | Finding], groups: Mapping[str, str]) -> dict[int, int]:

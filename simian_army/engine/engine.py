@@ -60,7 +60,7 @@ class InFlight(Struct):
 
     @contextmanager
     def under_way(self, run: str, target: str) -> Iterator[None]:
-        """Track a fault as in flight for the duration of the ``with`` block. ``run`` and ``target`` are ids.
+        """Track a fault as in flight for the duration of the ``with`` block. ``run`` and ``target`` are IDs.
 
         Enter the ``with`` block before writing the fault's INTENDED event to the ledger, and leave it only after
         handing the fault to the ``FaultHolder``.
@@ -75,7 +75,7 @@ class InFlight(Struct):
                 self._keys.discard(key)
 
     def now(self) -> frozenset[tuple[str, str]]:
-        """Return the run id and target id of each fault that is being injected."""
+        """Return the run ID and target ID of each fault that is being injected."""
         with self._lock:
             return frozenset(self._keys)
 
@@ -99,7 +99,7 @@ class Engine(Value):
         """Run one monkey once. ``at`` is the time for which the run was scheduled or requested.
 
         For a manual run, ``request`` is the request's row number in the ledger. ``only`` restricts the selection to one
-        target id or one group. If a fault passes the safety checks with warnings, ``on_warnings`` is called with them
+        target ID or one group. If a fault passes the safety checks with warnings, ``on_warnings`` is called with them
         before the injection.
 
         Raises:
@@ -179,7 +179,7 @@ class Engine(Value):
         return outcome
 
     def new_run(self, entry: ConfiguredMonkey, at: datetime) -> Run:
-        """Return the run that ``fire`` would create for this monkey at the time ``at``."""
+        """Build the ``Run`` that ``fire`` would use for this monkey at the time ``at``, without starting it."""
         return new_run(self.context, entry, at)
 
     def check(self, entry: ConfiguredMonkey, neighbours: Neighbours, fault: Fault) -> CheckedFault:

@@ -34,7 +34,7 @@ def find_and_warn(entry: ConfiguredMonkey) -> list[Target]:
 
 
 def find_targets(entry: ConfiguredMonkey) -> tuple[list[Target], list[str]]:
-    """Return the monkey's targets, sorted by id, and the namespaces, regions or servers that could not be read.
+    """Return the monkey's targets, sorted by ID, and the namespaces, regions or servers that could not be read.
 
     Raises:
         PlatformError: no namespace, region or server could be read.
@@ -44,7 +44,7 @@ def find_targets(entry: ConfiguredMonkey) -> tuple[list[Target], list[str]]:
 
 
 def sorted_by_id(targets: Iterable[Target]) -> list[Target]:
-    """Sort targets by id, so that a seed selects the same ones regardless of the platform's listing order."""
+    """Sort targets by ID, so that a seed selects the same ones regardless of the platform's listing order."""
     return sorted(targets, key=lambda target: target.id)
 
 
@@ -54,7 +54,7 @@ def digest(targets: Iterable[Target]) -> str:
 
 
 class FoundCandidates(Value):
-    """The candidates that a run selects from.
+    """The candidate targets that a run selects from.
 
     ``digest`` is a hash of all the targets that were found. ``gaps`` are the namespaces, regions or servers that could
     not be read. ``is_complete`` is False if there are gaps, or if the run is restricted to one target or group.
@@ -70,7 +70,7 @@ class FoundCandidates(Value):
 def find_candidates(context: CheckContext, entry: ConfiguredMonkey, only: str = "", named: str = "") -> FoundCandidates:
     """Find a monkey's targets, and determine which of them are eligible for a fault.
 
-    To narrow the search, pass either a target id or group as ``only``, or a target name typed by a user as ``named``.
+    To narrow the search, pass either a target ID or group as ``only``, or a target name typed by a user as ``named``.
 
     Raises:
         PlatformError: no targets could be read.

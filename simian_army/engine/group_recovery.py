@@ -64,7 +64,7 @@ class PendingResult(Struct):
     - ``since``: the monotonic time from which recovery is measured. ``limit``: the seconds allowed for recovery.
     - ``groups``: the groups in the blast radius that must also recover. ``recovered``: their recovery times in seconds.
     - ``next_check``: when to check the groups again. ``checked``: True once they have been checked.
-    - ``cluster``: the uid of the target's Kubernetes cluster, if known.
+    - ``cluster``: the UID of the target's Kubernetes cluster, if known.
     - ``inconclusive``: set if the fault had no effect or ended early; explains why recovery would prove nothing.
     """
 
@@ -82,20 +82,20 @@ class PendingResult(Struct):
 
     @property
     def key(self) -> Key:
-        """The run id and target id, which identify the fault."""
+        """The run ID and target ID, which identify the fault."""
         return self.run.id, self.target.id
 
     @property
     def group(self) -> Key:
         """The ``(platform, group name)`` pair that identifies the target's group.
 
-        If the target has no group, its id is used as the name.
+        If the target has no group, its ID is used as the name.
         """
         return self.target.platform, self.target.group or self.target.id
 
     @property
     def missing(self) -> list[str]:
-        """The groups in the blast radius that have not recovered yet."""
+        """The indirectly affected groups, such as the workloads on a node, that have not recovered yet."""
         return [group for group in self.groups if group not in self.recovered]
 
 
@@ -261,7 +261,7 @@ class GroupRecoveryCheck(Struct):
         return now - self._waiting_since < MAX_REVERT_WAIT
 
     def _due_groups(self) -> list[list[PendingResult]]:
-        """Return a list of pending fault results for each group that is due for a recovery check."""
+        """Return the faults whose recovery is due to be checked, with one list per group of targets."""
         now, groups = self.context.clock.monotonic(), dict[Key, list[PendingResult]]()
         with self._lock:
             for pending in sorted(self._pending.values(), key=lambda pending: pending.since + pending.limit):

@@ -80,7 +80,7 @@ def read_faults(
 
     If ``embedded`` is True, return faults from simulated platforms, such as the demo cluster; otherwise, return faults
     from real platforms. The two are never mixed, because a simulation proves nothing about a real system. ``ignored``
-    holds the ids of the runs to leave out.
+    holds the IDs of the runs to leave out.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -113,7 +113,7 @@ def read_faults(
 
 
 def _runs_elsewhere(context: CheckContext, entry: ConfiguredMonkey, now: datetime) -> set[str]:
-    """Return the ids of recent runs that injected faults into clusters other than this monkey's cluster."""
+    """Return the IDs of recent runs that injected faults into clusters other than this monkey's cluster."""
     if not isinstance(entry.platform, ClusterPlatform):
         return set()
     since = now - (HISTORY_DAYS + 1) * DAY  # a fault starts before it is judged

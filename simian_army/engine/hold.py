@@ -265,7 +265,7 @@ class FaultHolder:
     def end(self, run: str, reason: Reason | str, target: str = "") -> int:
         """Request an immediate revert of a run's faults, and return the number of faults to be reverted.
 
-        An empty ``run`` means all runs. If a ``target`` id is given, only the fault on that target is reverted. Without
+        An empty ``run`` means all runs. If a ``target`` ID is given, only the fault on that target is reverted. Without
         a ``target``, the whole run is stopped and injects no more faults. ``reason`` may be a plain string, such as an
         explanation from a user or a game day.
         """
@@ -285,7 +285,7 @@ class FaultHolder:
         return len(chosen)
 
     def drop(self, held: HeldFault) -> None:
-        """Forget a fault that an operator has force-closed, and stop trying to revert it."""
+        """Stop tracking a fault that an operator has force-closed, so that its revert is not retried."""
         with self._lock:
             self._open.pop(held.key, None)
         self.release(held)
@@ -459,7 +459,7 @@ class FaultHolder:
             open_fault.checking = False
 
     def _record(self, updates: Sequence[FaultUpdate]) -> None:
-        """Record these updates to active faults in one transaction, and forget the faults that have ended."""
+        """Write the faults' state changes in one transaction, and stop tracking the faults that have ended."""
         with self._lock:  # skip faults that were force-closed in the meantime
             updates = [update for update in updates if self._open.get(update[0].held.key) is update[0]]
         create = self.context.event_factory.create

@@ -84,7 +84,7 @@ class Candidates(Value):
 
     @staticmethod
     def none() -> Candidates:
-        """Return the empty set of candidates."""
+        """Return a search result with no targets."""
         return Candidates((), (), Counter())
 
     def peers(self) -> Mapping[str, Sequence[Target]]:
@@ -113,7 +113,7 @@ class Neighbours(Value):
     """An index of the targets that a monkey found, shared by all checks in a run.
 
     The checks use it to look up the targets in a group, such as a Deployment's pods, and to count the targets in a
-    scope, such as a namespace. Targets whose id is in ``hidden`` are left out.
+    scope, such as a namespace. Targets whose ID is in ``hidden`` are left out.
     """
 
     groups: Mapping[str, Sequence[Target]]

@@ -113,7 +113,7 @@ class PodHistory(Struct):
         return [self.event(PodChange.REPLACEMENT_READY, max(at, self.seen)) for at in times[:1]]
 
     def event(self, change: PodChange, at: datetime, container: str = "", ended: Termination | None = None) -> PodEvent:
-        """Return an event about this pod."""
+        """Create an event that describes a change to this pod."""
         pod = self.latest.target
         reason, exit_code = (ended.reason, ended.exit_code) if ended else ("", None)
         return PodEvent(at, change, f"{pod.scope}/{pod.name}", pod_group(pod), container, reason, exit_code)
@@ -122,10 +122,10 @@ class PodHistory(Struct):
 class WorkloadHistory(Struct):
     """A ``PodListener`` that records the history of one workload's pods. Hold ``lock`` while reading it.
 
-    - ``pods``: each pod's history, by uid.
+    - ``pods``: each pod's history, by UID.
     - ``ready``: the number of ready pods over time, as ``(time, count)`` pairs; empty until the pods are first listed.
     - ``gaps``: maps each read error to the time when it last occurred.
-    - ``restarted``: the pods that have restarted, by uid. ``restarts``: a counter used to detect new restarts.
+    - ``restarted``: the pods that have restarted, by UID. ``restarts``: a counter used to detect new restarts.
     """
 
     clock: Clock

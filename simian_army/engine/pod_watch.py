@@ -78,7 +78,7 @@ class WatchedFault(Struct):
         return sum(history.restarts for history in list(self.histories.values()))
 
     def has_new_restarts(self) -> bool:
-        """True if a pod has restarted since the last check."""
+        """Return True if a pod has restarted since the last check."""
         return self.is_injected and self.restarts != self.checked_restarts
 
     def lowest_ready(self, group: str) -> int | None:

@@ -102,7 +102,12 @@ def recheck_limits(
     """
     scene = checked.scene
     if scene is None:
-        return [denial("limits", "cannot recheck the safety limits, because the result of the first check is missing")]
+        return [
+            denial(
+                "limits",
+                "cannot recheck the safety limits before injection, because the result of the initial check is missing",
+            )
+        ]
     halts = context.halts.last_read(scene.fault.target.platform, scopes_of(scene.fault, scene.blast_radius or ()))
     identity = scene.identity
     if identity and identity.clock:  # our clock may have been adjusted since the check
@@ -159,7 +164,7 @@ def record_find_error(context: EngineContext, run: Run, error: Exception) -> Non
 def record_opt_ins(
     context: EngineContext, entry: ConfiguredMonkey, candidates: Candidates, *, is_complete: bool
 ) -> None:
-    """Record in the ledger which groups have newly opted in or out.
+    """Record in the ledger which groups (such as Deployments) have newly opted in or out.
 
     Opt-outs are recorded only if ``is_complete`` is True, which means that the run saw all of the monkey's targets.
     """
@@ -202,7 +207,7 @@ def _checks_data(checked: CheckedFault) -> CheckedData:
 
 
 def record_withdrawal(context: EngineContext, held: HeldFault, reason: str) -> None:
-    """Record that a fault was not injected after all.
+    """Record that a planned injection did not take place.
 
     The ledger already has an INTENDED event for the fault, so without this record it would still count as active.
     """

@@ -174,7 +174,7 @@ def revert_batch(kinds: FaultKinds, batch: Sequence[RevertibleFault], *, by_addr
     """Try once to revert these faults. Return one result per fault, or an empty list if the whole batch failed.
 
     A revert counts as successful only if it was sent to the cluster where the fault was injected. With ``by_address``,
-    that cluster may be identified by its server address and CA instead of its uid.
+    that cluster may be identified by its server address and CA instead of its UID.
     """
     faults = [(revertible.held.fault, revertible.held.mark) for revertible in batch]
     name, together = batch[0].held.fault.kind, len(faults) > 1

@@ -37,7 +37,7 @@ The limit exists because checking each fault takes several API requests.
 
 
 def new_run(context: SelectContext, entry: ConfiguredMonkey, at: datetime, request: int | None = None) -> Run:
-    """Create a monkey's run for the time ``at``. The same time and seed always give the same run id."""
+    """Create a monkey's run for the time ``at``. The same time and seed always give the same run ID."""
     short = run_id(context, entry.name, at)
     dry_run = context.is_dry_run(entry)
     run = Run(short, entry.name, at, context.seed, request=request, dry_run=dry_run)
@@ -45,7 +45,7 @@ def new_run(context: SelectContext, entry: ConfiguredMonkey, at: datetime, reque
 
 
 def run_id(context: SelectContext, name: str, at: datetime) -> str:
-    """Return a deterministic run id, derived from the fleet, the monkey's name, the time and the seed."""
+    """Return a deterministic run ID, derived from the fleet, the monkey's name, the time and the seed."""
     text = f"{context.fleet}/{name}/{at.isoformat()}/{context.seed}"
     # Lower-case base32 is valid in Kubernetes names, such as those of the watchdog's Secrets.
     return b32encode(hashlib.sha256(text.encode()).digest()).decode().lower()[:10]
@@ -156,7 +156,10 @@ class SelectedFaults:
         self._is_final = False
 
     def count(self, *, taken: bool, final: bool) -> None:
-        """Record whether the last fault was allowed, and if not, whether the denial applies to all targets."""
+        """Record the guards' decision on the most recently yielded fault.
+
+        ``taken`` is True if the fault was allowed. ``final`` is True if its denial also applies to all other targets.
+        """
         self._allowed += taken
         self._denied += not taken
         self._is_final = final

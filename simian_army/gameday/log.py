@@ -58,7 +58,7 @@ from simian_army.gameday.steps import GameDayPlan, Step
 
 
 class AlreadyLed(SimianError):
-    """Another process started this game day first, or has taken it over. ``day`` is the game day's ID."""
+    """Raised if another process started this game day first, or has taken it over. ``day`` is the game day's ID."""
 
     exit_code = 2
 

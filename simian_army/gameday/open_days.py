@@ -14,7 +14,7 @@ from simian_army.gameday.locks import DayLocks
 from simian_army.gameday.progress import FOR_TIME, GameDayProgress, read_progress
 
 LONGEST = timedelta(days=7)
-"""A game day is considered over if its latest event is this old."""
+"""A game day is considered over once it has had no events for this long."""
 
 RECENT = timedelta(days=1)
 """How long an interrupted game day stays listed."""

@@ -186,7 +186,7 @@ class GameDayProgress(Struct):
 
 
 def read_progress(events: Iterable[AuditEvent]) -> list[GameDayProgress]:
-    """Return the game days that these events belong to, in the order in which they started."""
+    """Return the game days that these ledger events belong to, in the order in which they started."""
     days: dict[str, GameDayProgress] = {}
     for event in events:
         apply(days.setdefault(event.run, GameDayProgress(event.run, "")), event)

@@ -43,10 +43,10 @@ from simian_army.results.runs import steady_state_result
 
 POLL_INTERVAL = 0.2  # seconds
 DAY = 0
-"""The step number that represents the whole game day."""
+"""A special step number that stands for the game day as a whole."""
 
 Ending: TypeAlias = tuple[str, str]
-"""The state in which a step or a game day ends, and the reason."""
+"""The final state of a step or game day, and the reason why it ended."""
 
 SteadyStates: TypeAlias = Callable[[str, int], SteadyStateMonitor | None]
 """A function that creates the steady-state monitor for a step, or returns None if there is nothing to monitor.

@@ -55,7 +55,7 @@ class Step(Value):
         return self.monkey or (BY_HAND if self.use == "chaos" else f"{BY_HAND}-{self.use}")
 
     def json(self) -> dict[str, Any]:
-        """The step as JSON, for the agent that runs it. `step_of` is the inverse."""
+        """Return the step as JSON, for the agent that runs it. `step_of` is the inverse."""
         hold = None if self.hold is None else self.hold.total_seconds()
         step = {"monkey": self.monkey, "fault": self.fault, "use": self.use, "params": self.params, "hold": hold}
         return {**step, "traffic": True} if self.traffic else step

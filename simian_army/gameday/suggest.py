@@ -57,7 +57,7 @@ A denial from any other guard also counts as temporary if its suggested fix is t
 """
 
 PROTECTS = QuorumGuard.name
-"""The name of the one guard whose denials are worth demonstrating in a game day.
+"""The name of the quorum guard, the only guard whose denials a suggested game day demonstrates.
 
 Denied faults are normally not suggested. But a denial by the quorum guard shows that the workload is protected, so the
 fault is suggested as a step that expects to be denied. The step is omitted if another guard also denies the fault,

@@ -1,4 +1,4 @@
-"""List the game day steps that suit a workload, and write the chosen ones to a file for the user to edit and run."""
+"""List suitable game day steps for a workload, and write the chosen ones to a file for the user to edit and run."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class WorkloadContext(Value):
 
 
 class SuggestedStep(Value):
-    """A step for a game day, and the reason for it."""
+    """A suggested game day step, and the reason for suggesting it."""
 
     step: Step
     reason: str
@@ -74,7 +74,7 @@ def find_readable(platform: Platform, selector: Selector) -> Sequence[Target]:
 
 
 def possible_steps(about: WorkloadContext) -> list[SuggestedStep]:
-    """Return the steps that make sense for a workload, the mildest first."""
+    """Return the game day steps that apply to a workload, starting with the least disruptive."""
     scope, name = about.workload.scope, f"{about.workload.scope}/{about.workload.name}"
     workload = f"{about.workload.kind} {name}"
     config, key = about.setting

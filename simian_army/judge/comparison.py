@@ -1,4 +1,4 @@
-"""Compare a group's affected pods or instances with its unaffected ones, during and after a fault."""
+"""Compare the pods or instances that a fault affects with their unaffected peers, during and after the fault."""
 
 from __future__ import annotations
 
@@ -128,7 +128,9 @@ class RunComparison(Struct):
             groups = self._groups(targets)
             if not groups[1].names:
                 self.fine = None
-                self.detail = "no unaffected pods or instances to compare with: set a control group in `judge.control`"
+                self.detail = (
+                    "there are no unaffected pods or instances to compare with: set a control group in `judge.control`"
+                )
             elif stage == "before":
                 self._check_before(groups, now)
             elif stage == "during":

@@ -164,7 +164,7 @@ def describe_gaps(affected: Series, unaffected: Series, present: int) -> str:
     return (
         f"no data from the {' or '.join(without)} group"
         if without
-        else "no sample has data from both the affected group and the control group"
+        else "the affected and control groups never reported data at the same time"
     )
 
 

@@ -185,7 +185,7 @@ class NamedComparison(Value):
         if any(not source.missing or source.missing[n] is None for n in self._witnesses()):
             return f"{source} {absent}"
         fix = "add a metric that returns no data when the release is down, such as `(errors or vector(0)) / requests`"
-        defaults = "returns only fallback values, which do not prove that the release is running"
+        defaults = "returns only default values, so the release might not be running"
         return f"{source} {absent}, or {defaults}: {fix}"
 
 

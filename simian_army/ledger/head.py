@@ -61,7 +61,7 @@ class HeadFile:
         """Create the head file, which records the ledger's newest row.
 
         An existing file is left alone unless the ledger is still empty. In that case it is rewritten, because the
-        fleet's signing key may have changed.
+        fleet key may have changed.
 
         Raises:
             LedgerError: the file cannot be written.

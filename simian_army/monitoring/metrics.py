@@ -116,11 +116,15 @@ class Metrics:
         }
         self._histograms = {
             "injection": histogram(
-                "injection", "Time from recording a fault in the ledger to injecting the fault", SHORT_STEPS
+                "injection", "Time between recording a fault in the ledger and injecting it", SHORT_STEPS
             ),
             "hold": histogram("hold", "Time between injecting a fault and starting to revert it", LONG_STEPS),
             "revert": histogram("revert", "Time taken to revert a fault and verify the result", SHORT_STEPS),
-            "recovery": histogram("recovery", "Time from the end of a fault to the group's recovery", LONG_STEPS),
+            "recovery": histogram(
+                "recovery",
+                "Time that the affected group (such as a Deployment) takes to recover after a fault ends",
+                LONG_STEPS,
+            ),
         }
         self.registry.register(_CurrentValues(self._read_current_values))
         # Create these series at 0, because Prometheus's increase() misses the event that starts a series.
@@ -130,7 +134,7 @@ class Metrics:
             self._counters["outcomes"].labels(outcome)
 
     def begin(self, faults: Mapping[str, Iterable[str]], guards: Iterable[str]) -> None:
-        """Initialize every counter to 0, because PromQL's ``increase()`` would otherwise miss the first increment.
+        """Initialise every counter to 0, because PromQL's ``increase()`` would otherwise miss the first increment.
 
         ``faults`` maps each monkey to its fault kinds.
         """
@@ -222,7 +226,7 @@ class Metrics:
             counts[self._namespace_label(namespace), self._rule_label(rule), severity] += number
         findings = GaugeMetricFamily(
             "simian_findings",
-            "Problems found by the latest runs of report-only monkeys, such as conformity",
+            "Number of findings in the latest run of each report-only monkey, such as conformity",
             labels=FindingLabels._fields,
         )
         for labels, number in counts.items():

@@ -39,7 +39,7 @@ Without this delay, a short fault could start and end between two Prometheus scr
 """
 
 FaultKey: TypeAlias = tuple[str, str]
-"""Identifies a fault by its run id and target id."""
+"""Identifies a fault by its run ID and target ID."""
 
 
 class FaultLabels(NamedTuple):

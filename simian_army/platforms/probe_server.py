@@ -134,7 +134,7 @@ class ProbeServer(Value):
         return one_line(self.credentials().mask(text), SHOWN)
 
     def error(self, reply: ProbeResponse, text: str) -> PlatformError:
-        """Return the error for an unexpected response."""
+        """Build the exception to raise for an unexpected response."""
         if reply.status in (401, 403):
             ways = f"{self.settings[0]}, or the username and password in the URL"
             return Forbidden(f"{reply.status}: the credentials were rejected; check {ways}")

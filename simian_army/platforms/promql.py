@@ -145,7 +145,10 @@ def _split_at_placeholders(text: str, names: Sequence[str], *, pattern: bool) ->
     parts += [inner[end:], quote]
     literals = [part for part in parts if isinstance(part, str)]
     if pattern and any(re.search(_UNSAFE_PATTERN, re.sub(_SELF_CONTAINED, "x", part)) for part in literals):
-        rule = "a quantifier, flag, escape or character class in this regex could change what its placeholders match"
+        rule = (
+            "this regex contains a quantifier, flag, escape or character class that could change what a placeholder "
+            "matches"
+        )
         raise ValueError(f"{quoted(text)}: {rule}; use only simple patterns, such as [a-z0-9]+")
     if any(part.endswith("\\") for part in literals):
         raise ValueError(f"{quoted(text)}: a placeholder must not follow a backslash")

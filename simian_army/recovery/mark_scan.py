@@ -35,7 +35,7 @@ class ScanStart(Value):
     """A snapshot of the known faults, taken when a recovery scan starts.
 
     - ``last_seq``: the sequence number of the ledger's last row.
-    - ``known``: the (run id, target id) of each fault that this process is handling or that is active in the ledger.
+    - ``known``: the (run ID, target ID) of each fault that this process is handling or that is active in the ledger.
     - ``scopes``: for each platform, the scopes (such as namespaces) to search in addition to the configured ones.
     """
 
@@ -183,7 +183,7 @@ def _forged(target: Target, text: str) -> LedgerWarning:
         fault = f"{quoted(mark.kind)} (fleet {quoted(mark.fleet)}, deadline {mark.deadline:%Y-%m-%d %H:%M} UTC)"
         origin = (
             f"The annotation or tag refers to the fault {fault}, and may have been left by a Simian Army installation "
-            "with a different signing key or fleet name. "
+            "with a different fleet key or fleet name. "
         )
     detail = (
         f"ignoring {problem} on {target}. {origin}Check the target, undo any changes manually, then remove "

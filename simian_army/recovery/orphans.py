@@ -49,7 +49,7 @@ class OrphanedFault(Value):
 
     @property
     def key(self) -> tuple[str, str]:
-        """The run id and target id, which identify the fault."""
+        """The run ID and target ID, which identify the fault."""
         return self.run.id, self.fault.target.id
 
 
@@ -154,7 +154,7 @@ def _proves_effect(event: AuditEvent) -> bool:
 
 
 def run_of_mark(mark: Mark) -> Run:
-    """Build a placeholder ``Run`` from the run id in a fault's annotation or tag (``mark``)."""
+    """Build a placeholder ``Run`` from the run ID in a fault's annotation or tag (``mark``)."""
     return Run(mark.run, "", mark.deadline, "")
 
 

@@ -43,7 +43,7 @@ SETTLE_INTERVAL, SETTLE_TIMEOUT = 0.1, 10.0
 """The poll interval and timeout, in seconds, when waiting for faults that are about to end."""
 
 FaultKey: TypeAlias = tuple[str, str]
-"""The run id and target id, which identify a fault."""
+"""The run ID and target ID, which identify a fault."""
 
 
 class Recovery(Struct):

@@ -26,7 +26,7 @@ Report: TypeAlias = Callable[[str], None]
 
 
 class UninstallError(SimianError):
-    """Simian Army cannot be uninstalled yet. The message lists the reasons."""
+    """Raised if Simian Army cannot be uninstalled yet. The message lists the reasons."""
 
 
 class Uninstaller(Value):

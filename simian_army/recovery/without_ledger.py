@@ -69,7 +69,7 @@ class LedgerlessRevert(Value):
 
     It modifies only the faults' targets and the watchdog's records.
 
-    ``cluster_uid`` is used to detect a kubeconfig that points to the wrong cluster. It is empty if no uid is
+    ``cluster_uid`` is used to detect a kubeconfig that points to the wrong cluster. It is empty if no UID is
     configured, or if the process uses in-cluster credentials.
     """
 

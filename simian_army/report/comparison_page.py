@@ -79,7 +79,7 @@ class PageMetric(Value, omit_defaults=True):
 
 
 class Page(Value):
-    """The data for a page that compares two releases. It is rendered as HTML or serialized directly as JSON.
+    """The data for a page that compares two releases. It is rendered as HTML or serialised directly as JSON.
 
     - ``start``: the start time of the first sample; None if the samples have no dates.
     - ``every``: the interval between samples, in seconds.

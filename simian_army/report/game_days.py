@@ -29,7 +29,7 @@ EXPECTED = {
 
 
 def read_game_day(log: GameDayLog, events: Sequence[AuditEvent], fleet: str) -> Report:
-    """Build a game day's report. ``events`` are the ledger events recorded under the game day's own id.
+    """Build a game day's report. ``events`` are the ledger events recorded under the game day's own ID.
 
     Raises:
         LedgerError: the runs of the game day's steps cannot be read.

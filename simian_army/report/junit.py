@@ -104,7 +104,7 @@ def _name(target: Target, rule: str = "") -> str:
 
 
 def _document(suites: Sequence[Element]) -> str:
-    """Serialize the suites as XML. Duplicate case names are numbered, because GitLab would show only the first."""
+    """Serialise the suites as XML. Duplicate case names are numbered, because GitLab would show only the first."""
     document = element("testsuites", *suites)
     seen = Counter[tuple[str | None, str | None]]()
     for case in document.iter("testcase"):

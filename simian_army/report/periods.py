@@ -97,7 +97,7 @@ def read_period(ledger: SqlLedger, since: datetime, until: datetime, fleet: str,
 
     The ledger rows for this period are also checked for tampering.
 
-    ``cluster`` is the uid of the report's main cluster; by default, the one where the latest fault ran. A workload in
+    ``cluster`` is the UID of the report's main cluster; by default, the one where the latest fault ran. A workload in
     any other cluster gets a separate entry, with the cluster added to its name.
 
     Raises:

@@ -70,7 +70,7 @@ def causes_in(events: Iterable[AuditEvent]) -> list[Cause]:
 
 
 def read_causes(ledger: SqlLedger) -> CausesByRun:
-    """Return all failure causes that users have recorded with ``simian analyse``, grouped by run id.
+    """Return all failure causes that users have recorded with ``simian analyse``, grouped by run ID.
 
     The runs are ordered by when they were first analysed.
 
@@ -125,7 +125,7 @@ def same_failures(
 
 
 def _comparable(text: str) -> str:
-    """Normalize text so that comparisons ignore case, spacing and punctuation.
+    """Normalise text so that comparisons ignore case, spacing and punctuation.
 
     Symbols such as ``<`` and ``>`` are preserved.
     """

@@ -67,7 +67,7 @@ def about_text(report: Report) -> str:
 
 
 def locations_text(locations: Sequence[Location]) -> str:
-    """List clusters, accounts and servers by name and id."""
+    """List clusters, accounts and servers by name and ID."""
     return ", ".join(map(_location_text, locations)) or "cluster: unknown"
 
 

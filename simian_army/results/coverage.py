@@ -49,7 +49,7 @@ _LONGEST_NUMBER = 6  # digits of a revision number; a pod-template-hash, which m
 class Cell(Value):
     """A cell in the coverage table, which shows one workload's result for one test or fault kind.
 
-    ``run`` and ``at`` are the run id and the time of that result. They are unset if there is no result.
+    ``run`` and ``at`` are the run ID and the time of that result. They are unset if there is no result.
     """
 
     state: State

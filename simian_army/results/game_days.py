@@ -91,7 +91,7 @@ def _why_no_proof(run: RunRecord) -> str:
     if not was_refused(run):
         return "no guard denied it"
     only_halted = was_halted(run) and all(guard == "halt" for _, guard, _, _ in refusals(run.summary))
-    return "it was blocked by a halt rather than by any other guard" if only_halted else ""
+    return "it was blocked only by a halt" if only_halted else ""
 
 
 def was_halted(run: RunRecord) -> bool:

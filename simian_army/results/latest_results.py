@@ -48,7 +48,7 @@ def read_fault_results(
     """Return the latest fault results as ``{workload: {fault kind: results}}``.
 
     Each list holds the latest pass, the latest failure and the latest inconclusive result, if any, oldest first.
-    ``cluster`` is a cluster uid, and results from other clusters are ignored. If ``embedded`` is true, only results
+    ``cluster`` is a cluster UID, and results from other clusters are ignored. If ``embedded`` is true, only results
     from the built-in simulated platforms are read; otherwise, only results from real ones.
 
     Raises:
@@ -70,7 +70,7 @@ def read_fault_results(
 def read_test_results(ledger: SqlLedger, cluster: str, *, embedded: bool) -> Mapping[str, WorkloadTests]:
     """Return each workload's latest resilience test results and unresolved weaknesses.
 
-    ``cluster`` is a cluster uid, and results from other clusters are ignored. ``embedded`` selects results from the
+    ``cluster`` is a cluster UID, and results from other clusters are ignored. ``embedded`` selects results from the
     built-in simulated platforms instead of real ones.
 
     Raises:

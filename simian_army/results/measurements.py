@@ -152,7 +152,7 @@ class GroupComparison(Protocol):
 
 
 def to_data(value: Measurement | Conclusion) -> dict[str, Any]:
-    """Serialize a steady-state measurement or result for storage in a ledger event."""
+    """Serialise a steady-state measurement or result for storage in a ledger event."""
     data: dict[str, Any] = msgspec.to_builtins(value)
     return data
 

@@ -127,7 +127,7 @@ class SteadyStateRecord(Struct):
     - ``comparison``: compares the metrics of affected and unaffected pods or instances.
     - ``streams``: the objects that send each HTTP probe's requests, by probe name. They start sending when the baseline
       is measured, before the first fault. A run that only monitors a rollout has no streams.
-    - ``causes``: for each probe of a Service, the faults that could make it fail, identified by target id. If the probe
+    - ``causes``: for each probe of a Service, the faults that could make it fail, identified by target ID. If the probe
       fails, only those faults are reverted and marked as failed.
     """
 
@@ -201,7 +201,7 @@ class SteadyStateRecord(Struct):
     def broken_traffic(self) -> dict[str, Reason]:
         """Find the faults that must end because requests to an affected Service are failing.
 
-        Return a mapping from each fault's target id to the reason.
+        Return a mapping from each fault's target ID to the reason.
         """
         broken = {name: record.broken for name, record in self._probes().items() if record.broken}
         return {id_: broken_steady_state(why) for name, why in broken.items() for id_ in self.causes.get(name, ())}
@@ -306,7 +306,7 @@ class SteadyStateRecord(Struct):
         If measuring was cut short, pass the reason as ``unfinished``. The result can then only be ``broken`` (violated)
         or ``inconclusive``.
 
-        To judge a single fault, pass its target's id as ``target``. Requests to Services that this fault does not
+        To judge a single fault, pass its target's ID as ``target``. Requests to Services that this fault does not
         affect are then ignored.
         """
         found = {name: record.conclude() for name, record in self._probes(target).items()}

@@ -75,7 +75,7 @@ def result(word: Word, reason: str, state: str = "", later: Sequence[str] = ()) 
 
 
 def was_stopped(verdict: Mapping[str, Any]) -> bool:
-    """Return True if a result, as serialized by ``Result.as_json``, belongs to a stopped game day or step."""
+    """Return True if a result, as serialised by ``Result.as_json``, belongs to a stopped game day or step."""
     return verdict.get("exit_code") == INTERRUPTED
 
 

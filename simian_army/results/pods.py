@@ -17,7 +17,7 @@ _EXCUSES: Mapping[Excuse, str] = {
     Excuse.UNSTABLE: "the pod was not stable before the fault",
     Excuse.BATCH: "the pod's containers are expected to exit, as in a Job",
     Excuse.NO_ERROR: "the container did not fail",
-    Excuse.NOT_OPTED_IN: "the pod belongs to a workload that calls the target and has not opted in",
+    Excuse.NOT_OPTED_IN: "the pod is a client of the target, and its workload has not opted in",
     Excuse.OTHER_FAULT: "the pod is a client of the target, and another fault may have affected it",
     Excuse.SINGLE_POD: "only one pod of a client workload crashed, so the crash may be unrelated to the fault",
 }

@@ -96,7 +96,7 @@ def check_ready(  # noqa: PLR0913 - the options are keyword-only
     """Return whether a workload, or a whole namespace, may be released. This is read-only and never raises.
 
     If the name matches several workloads, all of them are checked. A name that is not in the ledger may be a typo, so
-    it counts as ready only if ``allow_new`` is true. If ``cluster`` (a uid) is given, faults in other clusters are
+    it counts as ready only if ``allow_new`` is true. If ``cluster`` (a UID) is given, faults in other clusters are
     ignored.
     """
     name = one_line(name, LONGEST_NAME)
@@ -119,7 +119,7 @@ def unresolved_failures(
     ``tests`` lists the ``(monkey, target name)`` pairs to look for. If a pair names a target, any failure on that
     target counts, whichever monkey caused it. If the target name is empty, any failure in that monkey's runs counts.
 
-    If ``cluster`` (a uid) is set, failures in other clusters are ignored.
+    If ``cluster`` (a UID) is set, failures in other clusters are ignored.
 
     Raises:
         LedgerError: the ledger cannot be read.

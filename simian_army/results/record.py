@@ -183,7 +183,7 @@ class RunRecord(Struct):
     - ``began``: the run's start time. ``all_injected``: true if the run will inject no more faults.
     - ``error``: why the run could not be carried out.
     - ``would_be_injected``: the names of the targets that would be affected if this were not a dry run.
-    - ``pending``: the name and approval command of each target whose fault awaits approval, by target id.
+    - ``pending``: the name and approval command of each target whose fault awaits approval, by target ID.
     - ``fired``: the data of the run's first event. ``summary``: the data of its last event, including the denials.
     - ``withdrawn``: ``(target name, reason)`` for each fault that was denied just before its injection.
     - ``late_verdicts``: the guards' verdicts on those faults.

@@ -66,7 +66,7 @@ class WorkloadTests(Struct):
 
     - ``latest``: each test's most recent conclusive result, keyed by test title. For a test that has never passed or
       failed, the value is the most recent attempt.
-    - ``weaknesses``: the weaknesses that the tests found, including exempt ones, keyed by test title and weakness id.
+    - ``weaknesses``: the weaknesses that the tests found, including exempt ones, keyed by test title and weakness ID.
     - ``last_run``, ``last_revision``: the time and the workload revision of the last test, whatever its result.
     """
 
@@ -95,7 +95,7 @@ class WorkloadTests(Struct):
 def read_tests(ledger: Ledger, cluster: str = "", since: datetime | None = None) -> Mapping[str, WorkloadTests]:
     """Return each workload's resilience test history, keyed by workload name.
 
-    If ``cluster`` (a uid) is set, tests in other clusters are ignored.
+    If ``cluster`` (a UID) is set, tests in other clusters are ignored.
 
     Raises:
         LedgerError: the ledger cannot be read.
@@ -106,7 +106,7 @@ def read_tests(ledger: Ledger, cluster: str = "", since: datetime | None = None)
 def summarize_tests(events: Iterable[AuditEvent], cluster: str = "") -> Mapping[str, WorkloadTests]:
     """Build each workload's resilience test history from TESTED events, which must be sorted oldest first.
 
-    The result is keyed by workload name. If ``cluster`` (a uid) is set, tests in other clusters are ignored.
+    The result is keyed by workload name. If ``cluster`` (a UID) is set, tests in other clusters are ignored.
     """
     workloads: dict[str, WorkloadTests] = {}
     for event in events:

@@ -51,7 +51,7 @@ The other process was comparing the fault's metrics when it exited, and a compar
 class MeasuredRun(Struct):
     """A run whose steady state is being measured. Times are monotonic seconds.
 
-    - ``targets``: the targets of the run's faults, by id.
+    - ``targets``: the targets of the run's faults, by ID.
     - ``outcomes``: each fault's outcome (a JUDGED event), to be written once the steady-state result is known.
     - ``ended``: when the run's last fault ended; None while a fault is active.
     - ``struck``: when the last fault was injected. It is set only if all of the run's faults are momentary, such as
@@ -256,7 +256,7 @@ class RunMeasurements(Struct):
             return sum(run in ("", run_id) and bool(found.targets) for run_id, found in self._runs.items())
 
     def start_due(self, now: float) -> list[str]:
-        """Return the ids of the runs whose next measurement is due. The caller must call ``measure`` for each."""
+        """Return the IDs of the runs whose next measurement is due. The caller must call ``measure`` for each."""
         with self._lock:
             due = [run for run in self._runs.values() if run.targets and not run.measuring and now >= run.next_sample]
             for run in due:

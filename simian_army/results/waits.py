@@ -93,7 +93,7 @@ class ReleaseWait(Value):
 def read_waits(ledger: SqlLedger, recorded: Iterable[HeldFault], now: datetime, cluster: str = "") -> list[ReleaseWait]:
     """Return every condition that blocks a release. ``recorded`` holds the faults from the watchdog's records.
 
-    Dry runs never block a release. If ``cluster`` (a uid) is given, neither do faults in other clusters.
+    Dry runs never block a release. If ``cluster`` (a UID) is given, neither do faults in other clusters.
 
     Raises:
         LedgerError: the ledger cannot be read.

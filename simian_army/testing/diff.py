@@ -104,7 +104,7 @@ def _foreign_item(item: Any) -> Any:
 
 
 def json_error(name: str, value: object) -> str:
-    """Check that ``value`` is a JSON object that is unchanged after being serialized and parsed again.
+    """Check that ``value`` is a JSON object that is unchanged after being serialised and parsed again.
 
     Return an error message, or an empty string if the check passes.
     """

@@ -117,7 +117,7 @@ class FaultHarness(RenamedValue):
 
     def mark(self, fault: Fault, run: str = RUN) -> Mark:
         """Return the signed mark (annotation or tag) that the agent would put on the target to record this fault."""
-        deadline, about = self.clock.now() + fault.hold, f"This is a test by Simian Army, run {run}"
+        deadline, about = self.clock.now() + fault.hold, f"Simian Army test, run {run}"
         unsigned = Mark(self.world.fleet, run, fault.kind, deadline, fault.undo or {}, "", about)
         return marks.sign(self.world.key, unsigned, fault.target)
 

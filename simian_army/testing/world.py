@@ -83,7 +83,7 @@ class World(Protocol):
     def forge(self, target: Target, mark: Mark) -> None:
         """Write a forged mark (a fault's annotation or tag) to the target, replacing any existing mark.
 
-        This simulates a user who can edit the target but does not have the signing key.
+        This simulates a user who can edit the target but does not have the fleet key.
         """
         ...
 

@@ -39,10 +39,10 @@ def key(secrets: OwnSecrets, namespace: str = "home") -> str:
 
 
 def test_a_key_is_written_once(secrets: OwnSecrets) -> None:
-    assert "wrote a new signing key" in write_key(secrets, "home", "key", "key")
+    assert "wrote a new fleet key" in write_key(secrets, "home", "key", "key")
     first = key(secrets)
     assert len(first) == 64
-    assert write_key(secrets, "home", "key", "key") == "the Secret home/key already contains a signing key"
+    assert write_key(secrets, "home", "key", "key") == "the Secret home/key already contains a fleet key"
     assert key(secrets) == first
 
 
@@ -55,7 +55,7 @@ def test_the_next_installation_has_the_key_of_one_whose_namespace_was_deleted(
     with pytest.raises(UsageError, match="home/key does not exist"):
         write_key(secrets, "home", "key", "key", "records")
     server.apply(EMPTY)
-    assert "the previous signing key" in write_key(secrets, "home", "key", "key", "records")
+    assert "the previous fleet key" in write_key(secrets, "home", "key", "key", "records")
     assert key(secrets) == key(secrets, "records") == first
 
 
@@ -72,4 +72,4 @@ def test_of_two_agents_that_start_at_once_one_makes_the_key(
         return found
 
     monkeypatch.setattr(OwnSecrets, "get_secret", get_secret)
-    assert write_key(secrets, "home", "key", "key") == "the Secret home/key already contains a signing key"
+    assert write_key(secrets, "home", "key", "key") == "the Secret home/key already contains a fleet key"

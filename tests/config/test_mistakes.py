@@ -17,7 +17,7 @@ CLOUD_JUDGE = (
 )
 
 MISTAKES = {
-    "fleet": [("3", ": must be a string: put it in quotes"), ("Shop EU", ": use a setting such as `fleet: shop-eu`"),
+    "fleet": [("3", ": must be a string: put it in quotes"), ("Shop EU", ": for example, set `fleet: shop-eu`"),
               ('"a\\0"', ": contains a control character")],
     "leeshed": [("true", ": unknown key; did you mean dry_run?")],
     "DRY_RUN": [("true", ": unknown key; did you mean dry_run?")],
@@ -32,7 +32,7 @@ MISTAKES = {
         ("", ": is empty: set a value, or remove the key"),
     ],
     "monkeys": [("{pods: {use: chaos}}", ": must be a list: begin each entry with a dash (-)")],
-    "monkeys[0].select.labels": [("{app: web}", ": use a setting such as `labels: app=web,tier in (a,b)`")],
+    "monkeys[0].select.labels": [("{app: web}", ": for example, set `labels: app=web,tier in (a,b)`")],
     "platforms.kubernetes.server": [("shop-eu", ": 'shop-eu' is not a valid server URL: use a value such as https://")],
     "platforms.kubernetes.labels": [
         ("{cost-centre: 4711}", ".cost-centre: must be a string: put it in quotes"),
@@ -172,7 +172,7 @@ MISTAKES = {
     "monkeys[0].hold": [("13h", ": must be at most 12 h")],
     "monkeys[0].schedule": [
         ("2h", (": must be a mapping of keys to values (When the monkey runs); "
-               "use a setting such as `schedule: {every: 2h}`")),
+               "for example, set `schedule: {every: 2h}`")),
         ('{every: 6h, between: "01:00-05:00"}', ": the schedule would never run: no scheduled run falls within the `between` window"),
         ('{cron: "0 9 30 feb *"}', ": the schedule would never run: the `cron` expression specifies a nonexistent date"),
         ('{cron: "0 8 * * 1-5"}', ".cron: cron implementations number the days differently; use names such as mon-fri"),

@@ -146,7 +146,7 @@ def test_a_rollback_was_us_too(shop: Shop, visitor: Visitor) -> None:
 
 
 def test_a_typo_a_name_with_two_meanings_and_an_empty_ledger_are_unknown(shop: Shop, visitor: Visitor) -> None:
-    assert ask(visitor, "shop/wep").startswith("? Unknown. There is no target shop/wep; did you mean shop/web")
+    assert ask(visitor, "shop/wep").startswith("? Unknown. Target shop/wep was not found; did you mean shop/web")
     assert "this ledger is empty" in ask(visitor, "shop/web")
     other = workload("Deployment", "web", {}, replicas=1)
     other["metadata"]["namespace"] = "default"

@@ -20,7 +20,7 @@ def about(target: Target, end: datetime = END, zone: str = "UTC") -> list[str]:
 
 def test_it_says_that_this_is_a_test_how_to_stop_it_and_who_runs_it() -> None:
     assert about(node()) == [
-        "A test by Simian Army. To stop it for today:",
+        "Simian Army test. To stop it for today:",
         "kubectl annotate node n1 simian-army/spare-on=2026-12-22 --overwrite",
         "node-cordon until 2026-12-22 16:05:30 UTC, injected by fleet shop-eu, run abcdefgh27",
     ]
@@ -42,4 +42,4 @@ def test_the_command_is_for_the_cluster_in_which_it_is_read() -> None:
 
 
 def test_without_a_command_it_still_says_what_it_is() -> None:
-    assert about(instance())[0] == "A test by Simian Army."
+    assert about(instance())[0] == "Simian Army test."

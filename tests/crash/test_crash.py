@@ -71,7 +71,7 @@ def expect_nothing_left(fleet: Fleet, app: App, point: Point) -> None:
     assert "has already started the run" in app.engine.fire(monkey, FIRE_TIME).error
     if point.begun:
         later = str(app.engine.fire(monkey, FIRE_TIME + timedelta(hours=2)).summary())
-        assert "1 of 1 allowed faults started in the last 24 h (per_day)" in later
+        assert "1 fault started in the last 24 h, and the limit is 1 (per_day)" in later
     assert fleet.site.writes() == before
 
 

@@ -55,7 +55,7 @@ def test_an_evicted_pod_is_explained_by_its_deployment(shop: Cluster, tmp_path: 
     listed = typed(shop, f"kubectl get events -n {SPACE} --field-selector source=simian-army")
     assert re.search(r"Warning +FaultInjected +pod/web-", listed), "the pod itself is gone"
     assert re.search(
-        r"Warning +FaultInjected .* simian-army +This is a test by Simian Army: pod-evict on pod", described
+        r"Warning +FaultInjected .* simian-army +Simian Army is running a test: pod-evict on pod", described
     )
     typed(shop, stop_command_in(described))
     denied = made.simian("once", "pods")

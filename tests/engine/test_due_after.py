@@ -45,7 +45,10 @@ def due_groups(ledger: FakeLedger, due_after: timedelta | None = 14 * DAY, **mon
 
 
 def test_a_group_is_due_after_so_long_without_a_fault() -> None:
-    reason = "no fault in the last 14 d (the `due_after` limit); opted in since 2026-02-18 12:00 UTC"
+    reason = (
+        "no fault in the last 14 d (the `due_after` limit), although the group has been opted in since 2026-02-18 "
+        "12:00 UTC"
+    )
     assert due_groups(FakeLedger(14 * DAY)) == {WEB: reason}
     assert due_groups(FakeLedger(14 * DAY - SECOND)) == {}
     assert due_groups(FakeLedger(), None) == {}, "due_after is not set"

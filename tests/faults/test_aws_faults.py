@@ -155,7 +155,7 @@ def group(*suspended: str, tags: Mapping[str, str] | None = None) -> dict[str, A
             INSTANCE,
             FakeAws(COSTLY, keys=["arn:key"]),
             {"accept": RISKS[1:]},
-            "without kms:CreateGrant",
+            "requires kms:CreateGrant",
         ),
         (
             InstanceStop,
@@ -164,7 +164,7 @@ def group(*suspended: str, tags: Mapping[str, str] | None = None) -> dict[str, A
             {"accept": RISKS[::2]},
             "m5d.large instance erases its instance store",
         ),
-        (InstanceStop, INSTANCE, FakeAws(COSTLY), {"accept": RISKS[:2]}, "192.0.2.1 is not an Elastic IP"),
+        (InstanceStop, INSTANCE, FakeAws(COSTLY), {"accept": RISKS[:2]}, "not Elastic IPs (192.0.2.1)"),
         (InstanceTerminate, INSTANCE, FakeAws(instance("stopped")), {}, "is stopped, not running"),
         (InstanceTerminate, INSTANCE, FakeAws(instance(), is_protected=True), {}, "termination protection"),
         (InstanceTerminate, INSTANCE, FakeAws(instance(tags={"karpenter.sh/nodepool": "a"})), {}, "Kubernetes node"),

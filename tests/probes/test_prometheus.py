@@ -102,8 +102,8 @@ def test_a_query_is_filled_with_the_values_of_the_target() -> None:
             'up{a="$node"}',
             pod(),
             (
-                "has no value for $node; remove the placeholder from the query, "
-                "or use this probe only with monkeys whose targets can fill in the placeholder"
+                "has no value for $node; remove the placeholder from the query, or restrict the probe to monkeys "
+                "whose targets have this value"
             ),
         ),
         ('up{a="$name"}', pod("\ud800"), "cannot be used in a query"),

@@ -38,9 +38,11 @@ def open_fault(target: str = "uid-x", group: str = "shop/Deployment/x", **places
 def test_the_reason_for_allowing_has_every_limit() -> None:
     limits = Limits(concurrent=3, per_day=Rate(20, DAY), per_group=1, max_percent=34, cooldown=HOUR)
     assert allowed(check(limits)) == (
-        "0 of 3 allowed faults are active (concurrent); 0 of 20 allowed faults started in the last 24 h (per_day); "
-        "0 of 1 allowed faults are active in shop/Deployment/web (per_group); "
-        "the limit is 3 faults at a time (34% of 10 pods in shop/Deployment/web), and 0 other faults are active (max_percent); "
+        "0 faults are active, and the limit is 3 (concurrent); 0 faults started in the last 24 h, and the limit is "
+        "20 (per_day); "
+        "0 faults are active in shop/Deployment/web, and the limit is 1 (per_group); "
+        "the limit is 3 faults at a time (34% of 10 pods in shop/Deployment/web), and 0 other faults are active "
+        "(max_percent); "
         "there was no recent fault in shop/Deployment/web, so the cooldown of 1 h does not apply (cooldown)"
     )
     assert allowed(check(Limits())) == "not applicable: no limit is set"
@@ -49,9 +51,9 @@ def test_the_reason_for_allowing_has_every_limit() -> None:
 @pytest.mark.parametrize(
     ("limits", "recent", "reason"),
     [
-        (Limits(concurrent=1), open_fault(), "1 of 1 allowed faults are active (concurrent)"),
-        (Limits(per_hour=1), attempt(ago=HOUR - 60 * SECOND), "1 of 1 allowed faults started in the last hour (per_hour)"),
-        (Limits(per_day=Rate.parse("1/3")), attempt(ago=2 * DAY), "1 of 1 allowed faults started in the last 3 d (per_day)"),
+        (Limits(concurrent=1), open_fault(), "1 fault is active, and the limit is 1 (concurrent)"),
+        (Limits(per_hour=1), attempt(ago=HOUR - 60 * SECOND), "1 fault started in the last hour, and the limit is 1 (per_hour)"),
+        (Limits(per_day=Rate.parse("1/3")), attempt(ago=2 * DAY), "1 fault started in the last 3 d, and the limit is 1 (per_day)"),
     ],
     ids=["concurrent", "per_hour", "per_day"],
 )  # fmt: skip
@@ -64,13 +66,13 @@ def test_a_full_limit_of_the_fleet_denies_every_target(limits: Limits, recent: A
 @pytest.mark.parametrize(
     ("limits", "recent", "reason"),
     [
-        (Limits(per_group=1), open_fault(group=WEB), f"1 of 1 allowed faults are active in {WEB} (per_group)"),
-        (Limits(per_namespace=1), open_fault(), "1 of 1 allowed faults are active in namespace shop (per_namespace)"),
-        (Limits(per_zone=1), open_fault(zone=["a"]), "1 of 1 allowed faults are active in zone a (per_zone)"),
+        (Limits(per_group=1), open_fault(group=WEB), f"1 fault is active in {WEB}, and the limit is 1 (per_group)"),
+        (Limits(per_namespace=1), open_fault(), "1 fault is active in namespace shop, and the limit is 1 (per_namespace)"),
+        (Limits(per_zone=1), open_fault(zone=["a"]), "1 fault is active in zone a, and the limit is 1 (per_zone)"),
         (
             Limits(per_zone=1),
             open_fault(),
-            "1 of 1 allowed faults are active in zone a, including 1 whose zone is unknown (per_zone)",
+            "1 fault is active in zone a, including 1 whose zone is unknown, and the limit is 1 (per_zone)",
         ),
         (Limits(max_percent=19), open_fault("uid-web-2", WEB), f"the limit is 1 fault at a time (19% of 10 pods in {WEB}), and 1 other fault is active (max_percent)"),
         (Limits(max_percent_namespace=25), open_fault(), "the limit is 1 fault at a time (25% of 7 pods in namespace shop), and 1 other fault is active (max_percent_namespace)"),
@@ -104,7 +106,8 @@ def test_a_place_may_be_unknown_or_none() -> None:
     unknown = check(Limits(per_zone=1))
     assert denied(unknown) == "the zone of pod shop/web-1 is unknown (per_zone)"
     assert unknown.fix and unknown.fix.text == (
-        "add the label topology.kubernetes.io/zone to the target's node and grant the agent permission to list nodes, or remove per_zone"
+        "add the label topology.kubernetes.io/zone to the target's node and grant the agent permission to list "
+        "nodes, or remove per_zone"
     )
     of_a_proxy = check(Limits(per_zone=1), target=proxy()).fix
     assert of_a_proxy and of_a_proxy.text == "remove per_zone"
@@ -120,10 +123,10 @@ def test_what_has_no_group_is_counted_together() -> None:
         return check(Limits(per_group=1), replace(open_fault(group=group), scope=scope), target=target, peers=(target,))
 
     assert denied(check_group(node(), "", "pool-a")) == (
-        "1 of 1 allowed faults are active among the nodes here (per_group)"
+        "1 fault is active among the nodes here, and the limit is 1 (per_group)"
     )
     alone = pod(group="")
-    assert denied(check_group(alone, "shop", "")).endswith("among the pods here (per_group)")
+    assert denied(check_group(alone, "shop", "")).endswith("among the pods here, and the limit is 1 (per_group)")
     assert allowed(check_group(alone, "shop", WEB))
     assert allowed(check_group(alone, "till", ""))
 
@@ -238,7 +241,7 @@ def test_a_monkey_may_have_a_budget_of_its_own() -> None:
     assert allowed(guard(scene(recent=[replace(open_fault(), entry="late")]))), "a fault of another monkey"
     assert allowed(guard(scene(recent=[open_fault()], entry="late")))
     verdict = guard(scene(recent=[open_fault()]))
-    assert denied(verdict, final=True) == "1 of 1 allowed faults are active (pods: concurrent)"
+    assert denied(verdict, final=True) == "1 fault is active, and the limit is 1 (pods: concurrent)"
 
 
 def test_the_guard_looks_back_as_far_as_its_longest_limit() -> None:

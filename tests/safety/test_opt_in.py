@@ -59,7 +59,7 @@ def test_the_nearest_label_decides(target: Target, reason: str) -> None:
         (web({}, {}, {}), "no simian-army/chaos label on the pod, its Deployment or its Namespace"),
         (web(OFF, ON, ON), "simian-army/chaos=disabled on the pod itself"),
         (web({"simian-army/chaos": "Enabled"}, {}, {}), "simian-army/chaos=Enabled on the pod itself, which is neither"),
-        (web(DELETE, ON, ON), "simian-army/chaos.pod-delete=enabled on the pod itself opts in to specific faults only"),
+        (web(DELETE, ON, ON), "simian-army/chaos.pod-delete=enabled on the pod itself opts in only to specific faults"),
         (web(ON, None, {}), "cannot check for simian-army/opt-out: the labels of Deployment web cannot be read"),
         (web(ON, {}, OPT_OUT), "simian-army/opt-out=true on Namespace shop"),
         (web(ON | {"simian-army/opt-out": "no"}, {}, {}), "simian-army/opt-out=no on the pod itself (any value other than"),
@@ -87,7 +87,7 @@ def test_a_fix_gives_no_command_against_the_will_of_the_owner() -> None:
     assert fix(web({}, {}, {})) == label
     assert fix(web({"simian-army/chaos": "yes"}, {}, {})) == replace(label, place=("pod", ""))
     for excluded, change in ((OFF, "set simian-army/chaos=enabled on"), (OPT_OUT, "remove simian-army/opt-out from")):
-        ask = f"the target was excluded on purpose: ask its owner before you {change} Deployment web"
+        ask = f"the target was deliberately excluded: ask its owner before you {change} Deployment web"
         assert fix(web({}, excluded, {})) == Fix("other", ask)
     other = fix(web({}, NO_MONKEY, {}))
     assert other == Fix("other", "ask the target's owner to opt in by changing the value of kube-monkey/enabled")
@@ -176,7 +176,8 @@ def cordon(*harmed: Target, protected: tuple[str, ...] = ()) -> Verdict:
 def test_everything_that_a_fault_harms_must_opt_in() -> None:
     assert allowed(cordon(pod("a", ON), pod("b", ON))) == "all other affected targets (2) have opted in"
     assert denied(cordon(pod("a", ON), pod("b", OFF))) == (
-        "the fault also affects 2 other targets, 1 of which did not opt in, namely pod shop/b: simian-army/chaos=disabled on the pod itself"
+        "the fault also affects 2 other targets, 1 of which did not opt in, namely pod shop/b: "
+        "simian-army/chaos=disabled on the pod itself"
     )
     assert allowed(cordon()) == "not applicable: the fault affects no other targets"
     unknown = BlastRadiusGuard()(scene(node(), "node-cordon", blast_radius=None))

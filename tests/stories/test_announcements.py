@@ -98,7 +98,7 @@ def test_a_run_that_nobody_could_be_told_of_in_time_is_dropped(shop: Shop, chat:
         at = agent.announce(before=timedelta(minutes=13))
         assert (
             "could not be notified in time: "
-            "the notification was due 15 min before the run, but no agent was available to send it" in agent.run(at)
+            "no agent was available to announce the run 15 min in advance" in agent.run(at)
         )
         agent.wait_until(agent.next_run())
         assert "owners were not notified in advance" in agent.run(shop.clock.now())

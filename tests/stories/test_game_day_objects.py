@@ -348,7 +348,7 @@ def test_orders_from_the_terminal_count_too_and_their_reasons_stay_there(shop: S
         give_order(log, app.context.day_locks, day, OrderRequest("stop", reason="bank/vault is down"))
         status = team.wait()
     assert (status["message"], web_replicas(shop)) == (
-        "The game day was stopped manually; see the report to find out who requested this.",
+        "The game day was stopped manually; the report shows who requested this.",
         4,
     )
     assert "vault" not in str(status)
@@ -362,7 +362,7 @@ def test_the_console_shows_the_day_of_an_object_and_stops_it(shop: Shop, team: T
         assert "shop/day" in page.text
         visitor.post(page.buttons["Stop this game day"])
         assert (team.wait()["message"], web_replicas(shop)) == (
-            "The game day was stopped manually; see the report to find out who requested this.",
+            "The game day was stopped manually; the report shows who requested this.",
             4,
         )
 

@@ -56,7 +56,7 @@ def test_an_evicted_pod_was_a_test_and_the_printed_command_spares_its_workload(s
         pod, run = outcome.taken[0].fault.target, outcome.run.id
         until("the workload to tell of it", lambda: len(told(shop, "Deployment", "web")) == 2, 20)
         began = told(shop, "Deployment", "web")["FaultInjected"]
-        assert began.startswith(f"This is a test by Simian Army: pod-evict on {pod} (fleet test, run {run}, by ")
+        assert began.startswith(f"Simian Army is running a test: pod-evict on {pod} (fleet test, run {run}, by ")
         assert told(shop, name=pod.name)["FaultInjected"] == began, (
             "`kubectl get events` still lists the pod that is gone"
         )

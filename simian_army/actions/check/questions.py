@@ -133,7 +133,7 @@ def _about_share(max_percent: int, pods: int) -> OddSetting:
     hint = f"run {-(-100 // max_percent)} or more pods per workload"
     if pods > 1:
         hint += f", or raise `max_percent` to {-(-100 // pods)} if that percentage is safe for all your workloads"
-    return "safety.budget.max_percent", f"{max_percent}% of the largest workload ({count}) rounds down to 0 pods", hint
+    return "safety.budget.max_percent", f"{max_percent}% of the largest workload's {count} rounds down to 0", hint
 
 
 def _about_cooldown(loaded: LoadedConfig, number: int, eligible: Sequence[Target]) -> Iterator[OddSetting]:

@@ -19,7 +19,7 @@ from simian_army.platforms.probe_server import ProbeServer
 EVENT_TYPE = "simian-army-revert"
 
 RETRY_DELAYS = (1.0, 5.0)
-"""Seconds before each retry."""
+"""The delay before each retry of the webhook request, in seconds."""
 
 _BUSY = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 

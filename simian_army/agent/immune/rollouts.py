@@ -54,7 +54,7 @@ class Rollout(Value):
 
 
 def workloads_to_watch(revisions: Sequence[Revision]) -> dict[str, Revision]:
-    """Return the revision of each workload to watch, keyed by the workload's uid.
+    """Return the revision of each workload to watch, keyed by the workload's UID.
 
     A Deployment is omitted if it provides the pod template for an Argo Rollout.
     """

@@ -101,7 +101,7 @@ class Watch(Struct):
             self.was_good = is_good(answer for answer in latest if answer.grace is None) is True
 
     def is_broken(self) -> bool:
-        """True if any probe without ``tolerated: true`` has failed ``BAD_IN_A_ROW`` consecutive times."""
+        """Return True if any probe without ``tolerated: true`` has failed ``BAD_IN_A_ROW`` consecutive times."""
         probes = self.record.probes.values()
         return any(probe.bad_in_a_row >= BAD_IN_A_ROW and not probe.latest.tolerated for probe in probes)
 

@@ -130,7 +130,7 @@ class Screen(Struct):
         return stored_result(day.result, day.why, dry_run=day.dry_run)
 
     def print_result(self, result: Result, before: str = "") -> None:
-        """Print a result as text. With ``--json``, print nothing."""
+        """Print the result of a game day or step as text. With ``--json``, print nothing."""
         if not self.as_json:
             self._print(lambda: print_result(result, before))
 

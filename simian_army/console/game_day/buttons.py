@@ -92,7 +92,7 @@ class Starter(Struct):
         return Answer("Started:", day)
 
     def leads(self, day: str) -> bool:
-        """Return whether this console is currently running the game day with the id ``day``."""
+        """Return whether this console is currently running the game day with the ID ``day``."""
         return day in self._led and not self._led[day].done()
 
     def error(self, day: str) -> str:
@@ -112,7 +112,7 @@ class Starter(Struct):
         return load_gameday(path, known_names(self.console.context.loaded))
 
     def _begin(self, visit: Visit, plan: GameDayPlan, options: DayOptions) -> str:
-        """Start running a game day in a new thread, and return its id once it has begun."""
+        """Start running a game day in a new thread, and return its ID once it has begun."""
         stop, begun = threading.Event(), Future[str]()
 
         def lead() -> Result:

@@ -46,11 +46,11 @@ class ShownDay(Value):
         return max(self.now, self.events[-1].at) if self.is_live else self.events[-1].at
 
     def record(self, step: StepProgress) -> RunRecord:
-        """Return the current record of a step's run."""
+        """Return what has happened so far in the run that a step started."""
         return read_record(self.runs.get(step.run, ()), all_injected=step.all_injected)
 
     def time(self, moment: datetime) -> str:
-        """Format a moment as ``HH:MM:SS`` in the fleet's time zone."""
+        """Format a timestamp as ``HH:MM:SS`` in the fleet's time zone."""
         return f"{moment.astimezone(self.zone):%H:%M:%S}"
 
 

@@ -45,7 +45,7 @@ class AwsPort(Protocol):
         ...
 
     def get_all(self, targets: Sequence[Target], expected: str = "") -> Mapping[str, dict[str, Any]]:
-        """Read several instances in one account and region. Return them as ``get`` does, keyed by target id.
+        """Read several instances in one account and region. Return them as ``get`` does, keyed by target ID.
 
         Instances that are gone or unreadable are omitted. For a much faster read, set ``expected`` to the state that
         you expect, such as ``running``. Instances in that state may then come back with only their ``State`` and the

@@ -24,14 +24,14 @@ from simian_army.core.values import Value
 class KubernetesPort(Protocol):
     """The interface for reading and modifying individual Kubernetes objects.
 
-    Writes check the target's uid, so they never affect a recreated object with the same name.
+    Writes check the target's UID, so they never affect a recreated object with the same name.
 
     Any method may raise ``Forbidden``, ``Gone``, ``Conflict`` or ``PlatformError``. A write may also raise ``Refused``
     if a PodDisruptionBudget or the server's rate limit blocks it, or ``Unknown`` if there is no response.
     """
 
     def get(self, target: Target) -> dict[str, Any] | None:
-        """Return the object as JSON, or None if it was deleted or has been recreated with a different uid."""
+        """Return the object as JSON, or None if it was deleted or has been recreated with a different UID."""
         ...
 
     def evict(self, target: Target, grace: int | None = None) -> None:
@@ -93,7 +93,7 @@ class KubernetesBatchPort(KubernetesPort, Protocol):
     def listed(
         self, kind: str, labels: str = "", fields: Sequence[tuple[str, str]] = ()
     ) -> Mapping[str, dict[str, Any]]:
-        """Return the objects of a cluster-scoped kind that match the label and field selectors, keyed by uid."""
+        """Return the objects of a cluster-scoped kind that match the label and field selectors, keyed by UID."""
         ...
 
 
@@ -162,7 +162,7 @@ class KubernetesCreatePort(KubernetesNearPort, Protocol):
         ...
 
     def find_by_name(self, kind: str, scope: str, name: str) -> dict[str, Any] | None:
-        """Return the object with this name, regardless of its uid, or None if it does not exist."""
+        """Return the object with this name, regardless of its UID, or None if it does not exist."""
         ...
 
 
@@ -292,7 +292,7 @@ class KubernetesExecPort(KubernetesPort, Protocol):
     def run(self, target: Target, container: str, argv: Sequence[str], seconds: float) -> CommandResult:
         """Run a command in one of the pod's containers, discarding its output.
 
-        The exec API identifies the pod by name, not by uid, so it could reach a replacement pod with the same name. To
+        The exec API identifies the pod by name, not by UID, so it could reach a replacement pod with the same name. To
         guard against that, read the pod immediately before calling this method.
 
         Raises:

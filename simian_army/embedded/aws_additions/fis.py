@@ -20,7 +20,7 @@ _SUMMARY = ("id", "arn", "experimentTemplateId", "state", "creationTime", "tags"
 class Fis(Addition):
     """Simulates FIS experiments, which change no resources and run until they are stopped or a test calls ``end``.
 
-    - ``experiments``: all experiments, by id. ``lever``: the status of the safety lever (the FIS emergency stop).
+    - ``experiments``: all experiments, by ID. ``lever``: the status of the safety lever (the FIS emergency stop).
     - ``choices``: the ARNs that each target resolves to, by target name. A target that is not listed resolves to its
       own ``resourceArns``.
     - ``is_slow``: if True, an experiment stays in a transient state, such as ``initiating``, until a test calls

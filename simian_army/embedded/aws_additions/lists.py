@@ -1,4 +1,4 @@
-"""Rules for list requests that AWS enforces and moto does not."""
+"""Validate and filter list requests as AWS does, where moto does not."""
 
 from __future__ import annotations
 

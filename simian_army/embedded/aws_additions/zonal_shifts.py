@@ -21,9 +21,9 @@ _LONGEST_COMMENT = 128
 class ZonalShifts(Addition):
     """Simulates ARC zonal shifts in one account. A shift applies immediately, and expires according to ``clock``.
 
-    - ``managed``: the zone ids of each resource that has zonal shift enabled, by ARN. Tests fill it in.
+    - ``managed``: the zone IDs of each resource that has zonal shift enabled, by ARN. Tests fill it in.
     - ``shifts``: every shift that was started, in ARC's format.
-    - ``autoshifts``: when each autoshift started, by zone id. An autoshift affects every resource in its zone.
+    - ``autoshifts``: when each autoshift started, by zone ID. An autoshift affects every resource in its zone.
     """
 
     service: ClassVar[str] = "arc-zonal-shift"
@@ -124,7 +124,7 @@ class ZonalShifts(Addition):
 
 
 class TargetHealth(Addition):
-    """Adds zones and health states to load balancer targets. Tests set ``zones`` and ``states`` by target id."""
+    """Adds zones and health states to load balancer targets. Tests set ``zones`` and ``states`` by target ID."""
 
     service: ClassVar[str] = "elasticloadbalancing"
 

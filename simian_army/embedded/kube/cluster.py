@@ -45,7 +45,7 @@ Json = dict[str, Any]
 class WriteOptions(Value):
     """The options for a create, update or delete request.
 
-    ``uid`` and ``version`` are preconditions on the object's uid and resourceVersion. ``dry`` requests a dry run, and
+    ``uid`` and ``version`` are preconditions on the object's UID and resourceVersion. ``dry`` requests a dry run, and
     ``grace`` is the deletion grace period in seconds.
     """
 
@@ -62,7 +62,7 @@ AT_ONCE = WriteOptions(grace=0)
 class Cluster:
     """Holds the embedded cluster's state, with methods to create, read, update and delete its objects.
 
-    Every method is atomic. ``random`` is used to generate names and uids.
+    Every method is atomic. ``random`` is used to generate names and UIDs.
     """
 
     def __init__(self, clock: Clock, random: Random) -> None:

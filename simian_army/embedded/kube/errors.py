@@ -63,7 +63,7 @@ def already_exists(resource: Resource, name: str) -> ApiError:
 
 
 def conflict(resource: Resource, name: str, why: str = "") -> ApiError:
-    """Return a 409 error for an object whose uid or resource version is not the expected one."""
+    """Return a 409 error for an object whose UID or resource version is not the expected one."""
     why = why or "the object has been modified; please apply your changes to the latest version and try again"
     message = f'Operation cannot be fulfilled on {resource.id} "{name}": {why}'
     return ApiError(409, "Conflict", message, _details(resource, name))

@@ -30,7 +30,7 @@ def name_of(obj: Json) -> str:
 
 
 def uid_of(obj: Json) -> str:
-    """Return an object's uid."""
+    """Return an object's UID."""
     return str(meta(obj).get("uid", ""))
 
 
@@ -121,7 +121,7 @@ def suffix(random: Random, length: int = 5) -> str:
 
 
 def new_uid(random: Random) -> str:
-    """Return a random uid in the form of a version 4 UUID."""
+    """Return a random UID in the form of a version 4 UUID."""
     digits = f"{random.getrandbits(128):032x}"
     return (
         f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{'89ab'[int(digits[16], 16) % 4]}{digits[17:20]}-{digits[20:]}"

@@ -23,7 +23,7 @@ class Index:
         self._keys: dict[Term, dict[Key, None]] = {}
 
     def owned(self, uid: str) -> list[Key]:
-        """Return the keys of the objects that are owned by the object with this uid."""
+        """Return the keys of the objects that are owned by the object with this UID."""
         return list(self._keys.get(("owner", uid), ()))
 
     def labelled(self, resource: str, namespace: str, label: tuple[str, str]) -> list[Key]:
@@ -67,7 +67,7 @@ HISTORY = 20_000  # the number of recent changes that are retained
 
 
 class Key(NamedTuple):
-    """The key of an object: resource id, namespace (empty if it has none), name."""
+    """The key of an object: resource ID, namespace (empty if it has none), name."""
 
     resource: str
     namespace: str
@@ -192,7 +192,7 @@ class Store:
             self._history.clear()
 
     def resources(self) -> Iterable[str]:
-        """Return the ids, such as ``deployments.apps``, of the resource types that have at least one stored object."""
+        """Return the IDs, such as ``deployments.apps``, of the resource types that have at least one stored object."""
         return [name for name, table in self._tables.items() if table]
 
     def _changed_since(self, resource: str, version: int) -> dict[RowKey, Json | None]:

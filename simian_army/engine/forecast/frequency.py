@@ -1,4 +1,4 @@
-"""Estimate how often each group is targeted.
+"""Estimate how often each group, such as a Deployment, is targeted.
 
 Each group gets two figures: its number of faults in this forecast, which depends on the random seed, and its expected
 weekly average, which does not.

@@ -65,7 +65,7 @@ class SimulatedLedger(Struct):
 
     @property
     def affected(self) -> dict[str, frozenset[str]]:
-        """Return the ids of the targets with an active fault, by group."""
+        """Return the IDs of the targets with an active fault, by group."""
         targets: dict[str, frozenset[str]] = {}
         for fault in self._open:
             if fault.attempt.open:
@@ -75,11 +75,11 @@ class SimulatedLedger(Struct):
 
     @property
     def hidden(self) -> frozenset[str]:
-        """The ids of the targets that are temporarily missing from listings because of an active fault."""
+        """The IDs of the targets that are temporarily missing from listings because of an active fault."""
         return frozenset(fault.attempt.target for fault in self._open if fault.hides and fault.attempt.open)
 
     def holder(self, target: str) -> str:
-        """Return the id of the run that has an active fault on the target; empty if there is none."""
+        """Return the ID of the run that has an active fault on the target; empty if there is none."""
         attempts = (fault.attempt for fault in self._open)
         return next((attempt.run for attempt in attempts if attempt.target == target and attempt.open), "")
 

@@ -158,7 +158,7 @@ class Screening:
     def at(self, context: EngineContext, hidden: frozenset[str]) -> ScreenedCandidates:
         """Return the targets that are eligible for a fault at the simulated time, which ``context.clock`` provides.
 
-        Targets whose ids are in ``hidden`` are left out.
+        Targets whose IDs are in ``hidden`` are left out.
         """
         if self._changing:
             self._screen(context)

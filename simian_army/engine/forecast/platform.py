@@ -26,7 +26,7 @@ Answer = TypeVar("Answer")
 class CachedPlatform(Struct):
     """Wraps a platform and caches its responses for a forecast.
 
-    ``most`` is the maximum number of targets to fetch individually. ``affected`` maps each group to the ids of its
+    ``most`` is the maximum number of targets to fetch individually. ``affected`` maps each group to the IDs of its
     targets that have an active fault. These targets are reported as ready, because their faults will have ended by the
     time of the simulated run.
     """
@@ -101,7 +101,7 @@ class CachedPlatform(Struct):
 class PreparedFault(Value):
     """Wraps a fault kind for a forecast, and caches the result of its ``prepare`` method for each target.
 
-    ``held`` contains the ids of the targets that currently have a fault. ``prepare`` is not called for them, because it
+    ``held`` contains the IDs of the targets that currently have a fault. ``prepare`` is not called for them, because it
     is not yet known what state they will be in once that fault ends.
     """
 

@@ -42,7 +42,7 @@ class FireList(Value):
     until: datetime
 
     def of(self, name: str) -> Iterator[datetime]:
-        """Return one monkey's scheduled run times."""
+        """Return the scheduled run times of a single monkey."""
         return takewhile(lambda at: at < self.until, self.upcoming(name, self.start))
 
     def all(self, names: Iterable[str]) -> Iterator[tuple[datetime, str]]:
@@ -126,7 +126,7 @@ class Simulation(Struct):
     It assumes that the targets do not change, and that no fault causes harm. Each run takes into account the faults
     that earlier runs would inject.
 
-    In reality, some faults destroy their targets, and the ids of the replacements cannot be predicted. ``inexact``
+    In reality, some faults destroy their targets, and the IDs of the replacements cannot be predicted. ``inexact``
     names the monkeys whose forecasts are only approximate for this reason.
     """
 
@@ -211,7 +211,7 @@ class Simulation(Struct):
 
 
 def _destroyed(options: FaultOptions, fault: Fault) -> frozenset[str]:
-    """Return the ids of the targets that a fault destroys."""
+    """Return the IDs of the targets that a fault destroys."""
     stopped = options.stopped_by(fault)
     if stopped == BLAST_RADIUS:
         return frozenset(other.id for other in fault.others)

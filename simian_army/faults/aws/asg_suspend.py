@@ -57,7 +57,7 @@ class AsgSuspend(Value):
     )
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """All instances of the group."""
+        """Return a selector for all instances in the Auto Scaling group."""
         return Selector(kind="instance", fields=(("group", fault.target.group),))
 
     def prepare(self, fault: Fault) -> Json | None:

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any, ClassVar
 
 from simian_army.core.errors import NOTHING_CHANGED, PlatformError, Refused, SimianError, Unknown
+from simian_army.core.fault_options import NOTHING_TO_REVERT
 from simian_army.core.model import Evidence, Fault, Json, Mark, Selector
 from simian_army.core.params import Params
 from simian_army.core.ports.aws import AwsPort
@@ -39,7 +40,7 @@ class MomentaryFault(Value):
     reversible: ClassVar[bool] = False
     replaces: ClassVar[bool] = True
     restores: ClassVar[tuple[str, ...]] = ()
-    without_agent: ClassVar[str] = "nothing to revert, because the fault is a one-time action"
+    without_agent: ClassVar[str] = NOTHING_TO_REVERT
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {}
     afterwards: ClassVar[str]

@@ -267,10 +267,9 @@ class InstanceStop(Value):
             return f"stopping this {instance_type} instance erases its instance store" if erased else ""
         if risk == _PUBLIC_ADDRESS:
             addresses = ", ".join(addresses_of_aws(obj))
-            return f"the public IP {addresses} is not an Elastic IP and would change on restart" if addresses else ""
+            return f"public IPs that are not Elastic IPs ({addresses}) would change on restart" if addresses else ""
         keys = ", ".join(self.port.customer_keys(fault.target))
-        why = "the instance cannot be restarted without kms:CreateGrant on that key"
-        return f"a volume is encrypted with the KMS key {keys}, and {why}" if keys else ""
+        return f"restarting the instance requires kms:CreateGrant on its volumes' KMS keys ({keys})" if keys else ""
 
     def _schedule_and_stop(self, fault: Fault, mark: Mark) -> None:
         if not _scheduled(fault):

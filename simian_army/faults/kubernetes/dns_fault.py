@@ -37,12 +37,12 @@ class DnsFault(SettingFault):
     revert_permissions = allow("get,patch", "services")
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod in the namespace, since any of them may call the Service."""
+        """Return a selector for every pod in the namespace, since any of them may call the Service."""
         return Selector(kind="pod", scopes=(fault.target.scope,))
 
     @staticmethod
     def check_params(fault: Fault) -> None:
-        """Validate the host name."""
+        """Check that the replacement host is a valid DNS name."""
         expect_host_name(fault, "to")
 
     def prepare(self, fault: Fault) -> Json | None:

@@ -70,7 +70,7 @@ class HogFault(KubernetesFault):
         raise NotImplementedError
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod on the target's node, because they all share the node's CPU and memory."""
+        """Return a selector for every pod on the target's node, because they all share the node's CPU and memory."""
         node = fault.target.facts.get("node")
         return pods_on_nodes([str(node)]) if node else None
 

@@ -22,7 +22,7 @@ from simian_army.faults.kubernetes.common.pods import pods_of_workload
 
 _SUSPEND = ("spec", "suspend")
 _FINISHED = frozenset({"Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"})
-"""Conditions of a Job that has ended or is ending."""
+"""The condition types that indicate that a Job has finished or is finishing."""
 
 
 class JobSuspend(FieldFault):
@@ -41,7 +41,7 @@ class JobSuspend(FieldFault):
     revert_permissions = allow("get,patch", "jobs.batch")
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod of the Job."""
+        """Return a selector for every pod that belongs to the Job."""
         return pods_of_workload(fault.target)
 
     def prepare(self, fault: Fault) -> Json | None:

@@ -49,7 +49,7 @@ class NodeCordon(KubernetesFault):
         return "already cordoned" if fault.target.facts.get("unschedulable") is True else ""
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod on the node."""
+        """Return a selector for every pod on the node."""
         return pods_on_nodes([fault.target.name])
 
     def prepare(self, fault: Fault) -> Json | None:

@@ -78,7 +78,7 @@ class NodeTaint(KubernetesFault):
         )
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod on the node."""
+        """Return a selector for every pod on the node."""
         return _pods_with_tolerations(fault.target.name)
 
     def affects_daemonset_pod(self, fault: Fault, other: Target) -> bool:

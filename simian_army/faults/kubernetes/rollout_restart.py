@@ -45,7 +45,7 @@ class RolloutRestart(MomentaryFault):
     )
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod of the workload."""
+        """Return a selector for every pod in the workload."""
         return pods_of_workload(fault.target)
 
     def affects_daemonset_pod(self, fault: Fault, other: Target) -> bool:

@@ -43,7 +43,7 @@ class RunCommand(MomentaryFault):
         self._results: dict[str, CommandResult] = {}  # how the latest commands ended, by the uid of their pod
 
     def unsuitable_because(self, fault: Fault) -> str:
-        """Return the reason that exec is not allowed, or an empty string if it is."""
+        """Return an error message if running commands in containers (exec) is disabled, or else an empty string."""
         del fault
         return exec_refusal(self.port)
 

@@ -65,7 +65,7 @@ class ScaleDown(FieldFault):
     )
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod of the workload."""
+        """Return a selector for every pod in the workload."""
         return pods_of_workload(fault.target)
 
     def most_unavailable(self, fault: Fault) -> int:

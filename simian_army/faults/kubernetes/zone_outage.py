@@ -72,13 +72,13 @@ class ZoneOutage(KubernetesFault):
     revert_permissions = allow("get,list,patch", "nodes")
 
     def unsuitable_because(self, fault: Fault) -> str:
-        """Return why the node cannot be the target; empty if it can."""
+        """Return why this node cannot be used to select a zone, or an empty string if it can."""
         if not fault.target.labels.get(ZONE_LABEL):
             return f"the node has no {ZONE_LABEL} label"
         return "already cordoned" if fault.target.facts.get("unschedulable") is True else ""
 
     def blast_radius(self, fault: Fault) -> Sequence[Selector] | None:
-        """The other nodes in the target's zone, and all pods in that zone.
+        """Return selectors for the other nodes in the target's zone, and all pods in that zone.
 
         Once ``prepare`` has chosen the nodes to cordon, only those are included. A node that joins the zone later is
         not affected.

@@ -182,7 +182,7 @@ def _logging_errors(day: str, record: Callable[[str], None] = lambda _error: Non
     try:
         yield
     except SimianError as error:
-        warn("could not run a game day", day=day, why=str(error))
+        warn("failed to run the game day", day=day, why=str(error))
         record(str(error))
     except Exception as error:  # a plug-in may raise anything, and the object still needs a status
         logging.getLogger(__name__).exception("%s failed", day)

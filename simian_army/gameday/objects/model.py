@@ -59,7 +59,9 @@ class Status(Struct, frozen=True, rename="camel", omit_defaults=True):
 
     observed_generation: Annotated[int, Meta(description="The last generation observed by the agent.")] = -1
     fleet: Annotated[str, Meta(description="The Simian Army installation (fleet) that manages this object.")] = ""
-    phase: Annotated[Phase | None, Meta(description="The current phase. `Waiting` requires user action.")] = None
+    phase: Annotated[
+        Phase | None, Meta(description="The current phase. `Waiting` means that a user needs to take action.")
+    ] = None
     message: Annotated[str, Meta(description="A human-readable description of the phase or result.")] = ""
     dry_run: Annotated[bool, Meta(description="Whether this is a dry run. A dry run makes no changes.")] = False
     result: Annotated[str, Meta(description="The result: passed, failed, inconclusive or not tested.")] = ""

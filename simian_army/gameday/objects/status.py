@@ -133,7 +133,7 @@ def with_conditions(status: Status, before: Status, spec: Json, now: datetime) -
 
 
 def as_json(status: Status) -> Json:
-    """Return the status as the API server stores it."""
+    """Convert a GameDay's status to the JSON form that the API server stores."""
     stored: Json = msgspec.json.decode(msgspec.json.encode(status))
     return stored
 

@@ -268,8 +268,8 @@ def _total(metric: Metric, result: MetricResult, chain: Chain, caution: float) -
         parts.append("this may be due to chance: comparing several metrics makes false positives more likely")
     if since != chain.baseline:
         parts.append(
-            f"the total includes only changes made after release {since}, because that release's comparison has no "
-            "usable data for this metric"
+            f"the cumulative change is measured from release {since}, because that release has no usable result for "
+            "this metric"
         )
     reason = release_text("; ".join(parts))
     loss = Loss(metric.name, status, reason, since, point.difference, point.low, point.high, past_since)

@@ -114,14 +114,14 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
     match event.phase:
         case Phase.INJECTED:
             until = f" until {fault.deadline:%Y-%m-%d %H:%M:%S} UTC" if fault.is_held else ""
-            return "FaultInjected", f"This is a test by Simian Army: {what}{until}"
+            return "FaultInjected", f"Simian Army is running a test: {what}{until}"
         case Phase.STUCK:
             return (
                 "FaultStuck",
                 f"Simian Army has not yet been able to revert a fault that it injected ({what}): {detail}",
             )
         case Phase.UNKNOWN:
-            return "FaultUnknown", f"A Simian Army test ({what}) may or may not have taken effect: {detail}"
+            return "FaultUnknown", f"It is not known whether a Simian Army test ({what}) took effect: {detail}"
     if fault.early or EndData.of(event).is_forced:
         return "FaultStopped", f"A Simian Army test ({what}) was stopped: {one_line(fault.why.text, 200)}"
     return "FaultEnded", f"A Simian Army test ({what}) has ended: {detail}"

@@ -106,8 +106,8 @@ class Tagger(Value):
             ) from error
         if conflict is not None:
             raise Refused(
-                f"{self.target}: the fault was not injected: Simian Army tagged the resource, but read back different "
-                f"tags (found {conflict})"
+                f"{self.target}: the fault was not injected: the resource's tags differ from those that Simian Army "
+                f"had just written (found {conflict})"
             )
 
     def take(self, mark: Mark, present: Mapping[str, str] | None = None) -> None:

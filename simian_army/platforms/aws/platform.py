@@ -226,7 +226,7 @@ class Aws(Value):
         self._tagger(target).take(mark, None if obj is None else obj["Tags"])
 
     def can_schedule_start(self) -> bool:
-        """True if ``scheduler_role`` is configured, which lets an AWS schedule restart a stopped instance."""
+        """Return True if ``scheduler_role`` is configured, which lets an AWS schedule restart a stopped instance."""
         return bool(self.settings.scheduler_role)
 
     def schedule_start(self, target: Target, mark: Mark) -> None:

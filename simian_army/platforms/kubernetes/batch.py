@@ -38,7 +38,7 @@ PatchRequest: TypeAlias = tuple[Target, Sequence[Json]]
 def list_objects(
     lists: ObjectLists, kind: str, labels: str, fields: Sequence[tuple[str, str]]
 ) -> dict[str, dict[str, Any]]:
-    """Return all matching objects of a cluster-scoped kind, by uid.
+    """Return all matching objects of a cluster-scoped kind, by UID.
 
     Raises:
         PlatformError: the complete list could not be fetched.

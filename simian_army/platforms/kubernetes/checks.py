@@ -229,7 +229,7 @@ class Checks(Value):
         try:
             answer = decode_object(self.client.host, call, self.client.read(call))
         except SimianError as error:
-            return Evidence(holds=False, detail=f"cannot check for permission to {action}: {error}")
+            return Evidence(holds=False, detail=f"cannot verify permission to {action}: {error}")
         if at(answer, "status.allowed") is True:
             return is_granted
         is_optional = (resource, verb) == (EVENT.plural, "create") or permission in optional

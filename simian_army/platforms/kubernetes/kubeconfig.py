@@ -161,7 +161,7 @@ def impersonation_headers(user: User) -> tuple[Header, ...]:
     """Return the HTTP headers for impersonating the user named in the kubeconfig's ``as`` field.
 
     Raises:
-        ValueError: a group, uid or extra field is set, but there is no user to impersonate.
+        ValueError: a group, UID or extra field is set, but there is no user to impersonate.
     """
     if not user.impersonated:
         more = {"as-uid": user.as_uid, "as-groups": user.as_groups, "as-user-extra": user.as_user_extra}

@@ -43,7 +43,7 @@ class Manifest(Protocol):
 def find_in_manifests(manifests: Sequence[Manifest], selectors: Sequence[Selector]) -> list[Target]:
     """Find targets in manifest files instead of a live cluster.
 
-    Each target's id is its index in ``manifests``. Its file name and line number are stored in ``Target.facts``.
+    Each target's ID is its index in ``manifests``. Its file name and line number are stored in ``Target.facts``.
 
     The files may cover several clusters, such as staging and production (see ``split_into_clusters``). Each cluster is
     searched separately, so a shared object is returned once per cluster. If the files define no Services for a cluster,

@@ -54,7 +54,7 @@ class OwnLease(Value):
         self.client.act(Call("create", LEASE, namespace, body=lease))
 
     def replace_lease(self, lease: Json) -> dict[str, Any]:
-        """Replace a Lease if its uid and resourceVersion are unchanged, and return the updated Lease.
+        """Replace a Lease if its UID and resourceVersion are unchanged, and return the updated Lease.
 
         Raises:
             Conflict, Gone: the Lease was changed or deleted, and nothing was replaced.

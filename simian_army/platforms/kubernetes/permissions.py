@@ -12,7 +12,7 @@ Tests also use a real API server's audit log to find missing or unused permissio
 The agent can always list nodes and pods, so that it can find and revert faults that were injected under an earlier
 configuration.
 
-Reading the fleet's signing key needs no permission, because the chart passes the key in an environment variable. The
+Reading the fleet key needs no permission, because the chart passes the key in an environment variable. The
 chart does not mount the key as a Secret volume, because the file would be group-readable.
 """
 
@@ -55,7 +55,7 @@ _LIST_PODS: Permission = ("list", "", "pods", "")
 
 
 class PermissionNeeds(Value):
-    """The features of a configuration that determine its permissions in one cluster.
+    """The settings that determine which RBAC permissions are needed in a cluster.
 
     - ``namespaces``: the configured namespace patterns.
     - ``kinds``: the faults that the monkeys may inject; ``finds``: the selectors that they use to find targets.

@@ -21,7 +21,7 @@ from simian_army.platforms.kubernetes.policy_reports import MANAGED_BY, SOURCE, 
 from simian_army.platforms.kubernetes.request import Call
 
 KEPT = 30.0
-"""Seconds for which responses are cached."""
+"""How long responses are cached, in seconds."""
 
 PAGE = 100  # reports per page; a scanner's report may have hundreds of results
 

@@ -29,7 +29,7 @@ from simian_army.platforms.kubernetes.metadata import (
 from simian_army.platforms.kubernetes.request import Call
 
 MAGIC = b"k8s\0"
-"""The first bytes of every protobuf response."""
+"""The magic bytes at the start of every protobuf response from the API server."""
 
 
 Repeated: TypeAlias = dict[int, tuple[bytes, ...]]

@@ -246,14 +246,16 @@ def raise_for_error(call: str, response: Response) -> Response:
 
 
 def error_of(call: str, response: Response) -> SimianError:
-    """Return the error for an unsuccessful response."""
+    """Build the exception to raise for an unsuccessful response."""
     status, is_change = response.status_code, not call.startswith("GET ")
     message = _message(response)
     text = f"{call}: {status} {message or repr(response.content[:_SHOWN].decode(errors='replace'))}"
     if status == 404 and message in _GONE:
         return Gone(text)
     if status in (401, 403):
-        return Forbidden(f"{text}; toxiproxy has no authentication, so a reverse proxy must have denied the request")
+        return Forbidden(
+            f"{text}; toxiproxy has no authentication, so the request was probably denied by a reverse proxy"
+        )
     if 300 <= status < 400 or status == 404 or (not message and status < 500):
         return PlatformError(f"{text}: the response is not from toxiproxy; check the endpoint")
     if status >= 500:

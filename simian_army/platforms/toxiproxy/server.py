@@ -34,7 +34,7 @@ _PORTS = {"http": 80, "https": 443}
 
 
 def id_of(endpoint: str, name: str) -> str:
-    """Return a proxy's id, which is its URL in the toxiproxy API."""
+    """Return a proxy's ID, which is its URL in the toxiproxy API."""
     return f"{endpoint}/proxies/{quote(name, safe='')}"
 
 

@@ -34,7 +34,7 @@ class Record(Value):
 
 
 def record_name(run: str, target: str) -> str:
-    """Return the record name for a run id and a target id. It contains only lower-case letters, digits and hyphens."""
+    """Return the record name for a run ID and a target ID. It contains only lower-case letters, digits and hyphens."""
     return f"simian-{run}-{hashlib.sha256(target.encode()).hexdigest()[:10]}"
 
 

@@ -20,7 +20,7 @@ from simian_army.recovery.watchdog.record import CheckedRecord, SignedRecords
 class WatchdogState(Value):
     """A snapshot of the watchdog's health and of the faults that it has on record.
 
-    - ``records``: the fault records, keyed by run id and target id.
+    - ``records``: the fault records, keyed by run ID and target ID.
     - ``place``: where the records are stored.
     - ``error``: why the records could not be read; empty if they were read.
     - ``seen``: the time of the watchdog's last heartbeat.
@@ -133,7 +133,7 @@ class KnownFault(Value):
         return self.ends is not None and (self.failure is not None or now > self.ends + OVERDUE_AFTER)
 
     def as_json(self, now: datetime) -> dict[str, Any]:
-        """Serialize the fault for ``--json``. ``seconds_left`` is negative if its revert is overdue."""
+        """Serialise the fault for ``--json``. ``seconds_left`` is negative if its revert is overdue."""
         about = {"run": self.run, "target": self.name, "kind": self.kind, "phase": self.phase, "watchdog": self.proof}
         left = round((self.ends - now).total_seconds()) if self.ends else None
         overdue = {"overdue": self.is_overdue(now), "watchdog_error": self.watchdog_error}

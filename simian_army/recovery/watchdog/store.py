@@ -17,7 +17,7 @@ Role: TypeAlias = Literal["agent", "undertaker"]
 
 
 class RecordsError(SimianError):
-    """The watchdog's records could not be read or written."""
+    """Raised if the watchdog's records cannot be read or written."""
 
 
 class StoredRecord(Value):

@@ -87,7 +87,7 @@ def _expect_marks_kept(harness: FaultHarness) -> None:
         expect_unchanged(
             before,
             harness.world.look(),
-            "inject() rejected a target that already had another fault's annotation or tag, but still",
+            "inject() correctly rejected a target that already had an active fault, but still",
         )
     kept = [mark for mark in harness.world.marks() if mark in marks]
     expect(kept == marks, "inject() overwrote the annotation or tag of another fault")

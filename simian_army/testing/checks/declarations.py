@@ -63,7 +63,7 @@ def check_json(harness: FaultHarness) -> None:
 def check_permissions(harness: FaultHarness) -> None:
     """The declared permissions exactly match those used across all test cases.
 
-    The fault kind's `permissions` must list the permissions used throughout the fault's lifecycle, but may omit read
+    The class's `permissions` must list every permission that the fault uses at any stage, but may omit read
     access to targets. Its `revert_permissions` must list those that the revert uses.
     """
     kind, always_granted = harness.kind(), {*harness.world.always()}

@@ -178,8 +178,7 @@ def test_a_metric_that_is_new_or_had_no_data_says_how_far_back_it_is_known() -> 
         ("v2", "ok"),
         ("", "missing"),
     ]
-    assert "changes made after release" in loss(last).reason
-    assert "the total includes only" in loss(last).reason
+    assert "measured from release v2" in loss(last).reason
     assert losses(last).notes == (
         "these metrics are new or have gaps, so they cannot be compared with v0: latency, cpu, queue",
     )

@@ -188,7 +188,7 @@ def test_the_refusal_says_how_to_enable_zonal_shift(world: ZonalWorld, aws: Aws,
 
 def test_a_balancer_behind_another_is_shifted_by_that_one(world: ZonalWorld, aws: Aws) -> None:
     world.balancers.make("edge", {}, [prepared(aws).target.id], "network")
-    assert "is a target of the Network Load Balancer edge" in refusal(aws)
+    assert "is behind the Network Load Balancer edge" in refusal(aws)
     fault = prepared(aws, "edge")
     assert ZoneShift(aws).blast_radius(fault) == Selector("target-group", (fault.target.scope,), names=("shop",))
 

@@ -128,7 +128,7 @@ class Manager:
                     self._queue[Key(resource, space_of(obj), obj["metadata"]["name"])] = None
 
     def _collect(self, uid: str) -> None:
-        """Garbage-collect the objects that were owned by the deleted object with this uid."""
+        """Garbage-collect the objects that were owned by the deleted object with this UID."""
         for key in self.cluster.store.index.owned(uid):
             resource = next(r for r in self.cluster.kinds.all() if r.id == key.resource)
             try:

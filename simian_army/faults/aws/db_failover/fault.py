@@ -46,7 +46,7 @@ class DbFailover(MomentaryFault):
         "to": Param(str, "the reader instance to promote; by default, AWS chooses one", example="orders-2"),
         "shard": Param(
             str,
-            "ID of the cache shard to fail over, as a quoted string; defaults to a random shard, chosen once per day",
+            "ID of the cache shard to fail over, as a quoted string; by default, a shard is chosen at random each day",
             example="0001",
         ),
         "accept": Param(

@@ -120,7 +120,7 @@ class Experiment(Value):
 
     @property
     def template(self) -> Template | None:
-        """The experiment's copy of the template, or None if it cannot be parsed."""
+        """The template as it was when the experiment started, or None if it cannot be parsed."""
         try:
             return Template.read(self.described)
         except ValueError:

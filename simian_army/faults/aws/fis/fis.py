@@ -71,9 +71,8 @@ class Fis(Value):
     params: ClassVar[Params] = {}
     undo: ClassVar[Mapping[str, str]] = {
         "template": "a hash of the template at the time of the safety checks",
-        "checked": "the resources that FIS is allowed to select, stored as a single string of short hashes",
-        "databases": "the original primary of each database that FIS is allowed to select; omitted if there are no "
-        "databases",
+        "checked": "the concatenated short hashes of the resources that FIS is allowed to select",
+        "databases": "the pre-fault primary of each database that the experiment may target; omitted if there are none",
     }
     permissions: ClassVar[tuple[tuple[str], ...]] = (
         *READ_PERMISSIONS,
@@ -102,7 +101,7 @@ class Fis(Value):
     # Before the start
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """The resources that FIS could select, or has selected, and everything that runs on them."""
+        """Return selectors for the resources that FIS could select or has selected, and anything running on them."""
         mark = _mark_among(fault.target.labels, fault)
         if mark is None:
             return _checked_template(fault).reach(fault.target.scope)
@@ -202,9 +201,7 @@ class Fis(Value):
         obj = self.port.get(fault.target)
         mark = _mark_among(obj["Tags"], fault) if obj else None
         if mark is None:
-            detail = (
-                "the tags that record this fault are missing from the template" if obj else "the template was deleted"
-            )
+            detail = "the fault's tags are missing from the experiment template" if obj else "the template was deleted"
             return Evidence(holds=False, detail=detail, code=Code.LOST_MARK if obj else Code.OTHER)
         experiment, start = self._find(fault, mark), self._start(fault, mark)
         if experiment is None:
@@ -269,7 +266,9 @@ class Fis(Value):
             return ""
         unnamed = sorted({name for each in template.actions.values() for name in each.targets.values()} - {*chosen})
         if unnamed and not (template.may_skip and chosen):
-            return f"FIS reports no resources selected for target {maybe_quoted(unnamed[0])} in the experiment template"
+            return (
+                f"FIS has not reported any resources for target {maybe_quoted(unnamed[0])} in the experiment template"
+            )
         start.reach, start.chosen = template.with_chosen(chosen).reach(fault.target.scope), chosen
         return ""
 

@@ -106,7 +106,7 @@ def _expect_no_balancer_in_front(region: AwsRegion, target: Target) -> None:
         in_front = group.get("LoadBalancerArns") if group.get("TargetType") == "alb" else None
         if in_front and target.id in map(id_of, targets_of(region, group)):
             raise Refused(
-                f"{target} is a target of the Network Load Balancer {in_front[0].split('/')[-2]}, which would "
+                f"{target} is behind the Network Load Balancer {in_front[0].split('/')[-2]}, which would "
                 "keep sending requests to the zone; run the zonal shift on that load balancer instead"
             )
 

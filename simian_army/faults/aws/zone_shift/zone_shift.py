@@ -68,8 +68,8 @@ class ZoneShift(Value):
     params: ClassVar[Params] = {
         "zone": Param(
             str,
-            "zone name or ID. By default, the zone of any active `zone-shift` fault is reused, or else the zones are "
-            "used in rotation",
+            "zone name or ID. Defaults to the zone of an active `zone-shift` fault or, if there is none, to the next "
+            "zone in rotation",
             example="eu-west-1a",
         ),
         "max_percent": Param(

@@ -33,7 +33,7 @@ class Zone(Value):
 
 
 def read_zones(region: AwsRegion, ids: Collection[str]) -> list[Zone]:
-    """Return the zones with these ids, sorted."""
+    """Return the zones with these IDs, sorted."""
     found = region.read("ec2", "DescribeAvailabilityZones").get("AvailabilityZones") or ()
     names = {zone.get("ZoneId"): str(zone.get("ZoneName")) for zone in found}
     return [Zone(zone, names[zone]) for zone in sorted(ids) if zone in names]
@@ -69,7 +69,7 @@ class ZoneChoice(Value):
     max_percent: int
 
     def named(self, name: str) -> Zone:
-        """Return the zone with this name or id.
+        """Return the zone with this name or ID.
 
         Raises:
             Refused: the target is not in that zone, or cannot tolerate losing the zone.

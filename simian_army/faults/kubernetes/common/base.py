@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from typing import ClassVar
 
 from simian_army.core.errors import Refused
-from simian_army.core.fault_options import STAYS, TARGET, Permission
+from simian_army.core.fault_options import NOTHING_TO_REVERT, STAYS, TARGET, Permission
 from simian_army.core.model import Evidence, Fault, Json, Mark
 from simian_army.core.params import Params
 from simian_army.core.ports.kubernetes import KubernetesPort
@@ -72,7 +72,7 @@ class MomentaryFault(KubernetesFault):
     """
 
     reversible = False
-    without_agent = "nothing to revert, because the fault is a one-time action"
+    without_agent = NOTHING_TO_REVERT
     afterwards: ClassVar[str]
     """The reason that the fault needs no revert."""
 

@@ -89,7 +89,7 @@ class CreatedObject(Value):
             if obj is None:
                 return Evidence(holds=True, detail=detail)
             if not (self.port.unmark(obj, mark) or self._is_ours(obj)):
-                detail = f"the {self.kind} was not deleted because it is not annotated as belonging to this run"
+                detail = f"the {self.kind} was not deleted because it does not have this run's annotation"
                 return Evidence(holds=True, detail=detail)
             if is_terminating(obj):
                 return Evidence(holds=False, detail=f"the {self.kind} is being deleted", under_way=True)

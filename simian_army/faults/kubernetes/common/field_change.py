@@ -54,7 +54,7 @@ class FieldChange(Value):
         value = value_at(obj, self.path)
         merged = value if value is None else self.without_our_part(value)
         if merged == value:
-            return UndoPatch([], f"{self} was changed by another user or controller, so it was left as is")
+            return UndoPatch([], f"{self} was changed by another user or controller, so it was not reverted")
         if merged is None:
             problem = f"{self} was edited during the fault, so it cannot be reverted without losing that edit"
             return UndoPatch([], f"{problem}: restore the original lines manually", names_us(value), blocked=True)
@@ -207,7 +207,7 @@ def restore_field(port: KubernetesPort, fault: Fault, mark: Mark, change: FieldC
 
 
 def owners_to_undo(obj: Json, path: Sequence[str]) -> list[list[str]]:
-    """Serialize a field's owners (from ``managedFields``) so that they can be stored in the undo data."""
+    """Serialise a field's owners (from ``managedFields``) so that they can be stored in the undo data."""
     return [list(owner) for owner in owners_of(obj, path)]
 
 

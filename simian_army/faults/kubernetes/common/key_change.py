@@ -50,7 +50,7 @@ class KeyFault(SettingFault):
     """Base class for faults that change one key in a ConfigMap or Secret."""
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod that uses the target."""
+        """Return a selector for every pod that uses the target."""
         return pods_using(fault.target)
 
     @staticmethod

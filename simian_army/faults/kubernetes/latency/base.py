@@ -51,7 +51,9 @@ class ProxyFault(KubernetesFault):
     unavailable = NOBODY
     degrades = True
     revert_takes = REVERT_SECONDS
-    without_agent = "the added latency ends within a minute, but traffic is still proxied until the fault is reverted"
+    without_agent = (
+        "the proxy pods stop adding latency within a minute, but keep forwarding traffic until the fault is reverted"
+    )
     undo = {
         "proxies": "the label selector for the proxy pods",
         "owners": OWNERS,
@@ -171,7 +173,7 @@ class ProxyFault(KubernetesFault):
         if service is None:
             return "the Service no longer exists"
         is_before = value_at(service, change.path) == change.before
-        outcome = "restored" if is_before else "was changed by another user or controller, so it was left as is"
+        outcome = "restored" if is_before else "was changed by another user or controller, so it was not reverted"
         return f"{change} {outcome}, proxy pods deleted"
 
     def _proxies(self, fault: Fault, undo: Json) -> ProxyPods:

@@ -73,7 +73,7 @@ class DependencyLatency(ProxyFault):
     cluster_permissions = _ADDRESSES
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """Every pod in the namespace, since any of them may call the Service."""
+        """Return a selector for every pod in the namespace, since any of them may call the Service."""
         return Selector(kind="pod", scopes=(fault.target.scope,))
 
     def effect_delay(self, fault: Fault) -> float:

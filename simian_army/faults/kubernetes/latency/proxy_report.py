@@ -179,7 +179,7 @@ _HIDDEN: Mapping[str, str] = {
 """Maps each toxic type whose effect the probe may miss to a message that explains why."""
 
 _SURE = 15
-"""Sets how many responses the probe needs to conclude that a toxic (a toxiproxy effect) is not working.
+"""Determines how many responses the probe needs before concluding that a toxic (a toxiproxy effect) is not working.
 
 If a toxic affects only some connections, a few requests can all miss it by chance. The probe therefore waits until the
 expected number of affected responses reaches this value. For example, it needs 30 responses if the toxic affects half
@@ -224,7 +224,7 @@ def _must_fail(spec: SidecarSpec) -> bool:
 
 
 def _failed(measurement: Measurement) -> float:
-    """Return the share of requests that failed."""
+    """Return the fraction of requests that failed."""
     return measurement.failed / max(measurement.requests, 1)
 
 

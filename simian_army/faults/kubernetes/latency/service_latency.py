@@ -54,7 +54,7 @@ class ServiceLatency(ProxyFault):
     cluster_permissions = MONITOR_PERMISSIONS
 
     def blast_radius(self, fault: Fault) -> Selector | None:
-        """The pods of the Service."""
+        """Return a selector for the pods behind the Service."""
         if fault.undo:  # its selector may already point to the proxy pods
             query = selector_to_query({"matchLabels": fault.undo["selector"]})
         else:

@@ -44,7 +44,7 @@ class Isolation(Value):
         if peers and cidrs:
             raise Refused(
                 f"{fault.kind}: set `peers` or `cidrs`, not both. NetworkPolicy rules are additive, "
-                "so each setting would allow traffic that the other blocks"
+                "so the two settings would cancel each other out"
             )
         return cls(DIRECTIONS[direction], peers, cidrs)
 

@@ -1,4 +1,4 @@
-"""The stages of a dependency test: the dependency refuses connections, recovers, and then hangs."""
+"""Test how a pod behaves when a dependency refuses connections, recovers, and then hangs."""
 
 from __future__ import annotations
 

@@ -225,4 +225,4 @@ def _notes(template: Json, design: PodDesign) -> Iterator[str]:
     if names := [each["name"] for each in items_at(template, "spec.initContainers")]:
         yield f"Each test pod runs the workload's init containers ({', '.join(names)})."
     if not design.endpoint.path:
-        yield f"The tests send no HTTP requests; they just open connections to port {design.endpoint.port}."
+        yield f"The tests send no HTTP requests; they only open connections to port {design.endpoint.port}."

@@ -36,7 +36,7 @@ This applies when the pod cannot be read, or when its sidecar is running but log
 
 
 class NotTested(SimianError):
-    """A test cannot continue. The message is the reason, with the remedy if one is known."""
+    """Raised when a test cannot continue. The message gives the reason and, if known, a fix."""
 
 
 class Stopped(SimianError):

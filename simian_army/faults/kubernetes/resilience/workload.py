@@ -118,4 +118,4 @@ def _pod_problems(port: KubernetesResiliencePort, namespace: str, template: Json
             claim = port.find_by_name("persistentvolumeclaim", namespace, str(name)) or {}
             is_exclusive = _SHARED_ACCESS.isdisjoint(at(claim, "spec.accessModes") or ())
         if is_exclusive:
-            yield f"volume {volume.get('name')} is meant for a single writer, so a test pod cannot share it"
+            yield f"volume {volume.get('name')} is intended for a single writer, so a test pod cannot share it"

@@ -60,7 +60,7 @@ class RouteFault(KubernetesFault):
         "grpc_status": Param(str, "gRPC status to return", choices=GRPC_CODES[1:]),
         "percent": Param(
             float,
-            "percentage of requests to affect; the requests to delay and those to fail are chosen independently",
+            "percentage of requests to affect; applied independently to delays and errors",
             default=100,
             above=0,
             most=100,
@@ -148,7 +148,7 @@ class RouteFault(KubernetesFault):
         routes, wanted = ROUTES[fault.target.kind](obj), (fault.undo or {}).get("fault")
         faults = [field.value for field in routes.fault_fields()]
         count = sum(value == wanted for value in faults)
-        in_place = f"the fault is set in {count} of {len(faults)} fault injection fields"
+        in_place = f"the fault is configured in {count} of {len(faults)} fields"
         if not count or not marks.is_marked(obj):
             return marks.marked_evidence(in_place, is_changed=bool(count), is_marked=marks.is_marked(obj))
         conditions = routes.conditions()

@@ -191,7 +191,7 @@ class _SecretChange(KeyChange):
             return super().undo_patch(obj)
         if self.is_on(obj):
             return UndoPatch([], f"{self} cannot be restored without its backup", blocked=True)
-        return UndoPatch([], f"{self} was changed by another user or controller, so it was left as is")
+        return UndoPatch([], f"{self} was changed by another user or controller, so it was not reverted")
 
 
 def _backup_place(fault: Fault, mark: Mark) -> str:
