@@ -5,13 +5,13 @@ Cluster tenants write these specs, so a spec can use only the monkeys and probes
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Annotated, Literal
 
 from simian_army.config.gameday import ASK
 from simian_army.config.key_types import Duration
-from simian_army.config.model import BeforeValidator, Field, LocatedError, Section, model_validator
+from simian_army.config.model import BeforeValidator, Field, LocatedError, Section, field_validator, model_validator
 from simian_army.config.monkeys import hold_mistakes
 from simian_army.config.plugin_checks import fault_names
 from simian_army.config.reading import read_section
@@ -116,6 +116,14 @@ class GameDaySpec(Section):
         description="The fleet (Simian Army installation) that runs the game day, if the cluster has several.",
     )
 
+    @field_validator("schedule", mode="before")
+    @classmethod
+    def _require_times(cls, value: object) -> object:
+        # Schedule's own error would also suggest `after` and `manual`, which only monkeys support.
+        if isinstance(value, Mapping) and sum(value.get(key) is not None for key in ("every", "cron", "mtbf")) != 1:
+            raise ValueError("specify exactly one of `every`, `cron` or `mtbf`")
+        return value
+
     @model_validator(mode="after")
     def _check_keys(self) -> GameDaySpec:
         wrong, schedule = [], self.schedule
@@ -123,8 +131,6 @@ class GameDaySpec(Section):
             wrong.append(("steps", "there are no steps", "add at least one step"))
         elif self.first > len(self.steps):
             wrong.append(("from", f"there is no step {self.first}", f"use a number from 1 to {len(self.steps)}"))
-        if schedule and not (schedule.every or schedule.cron or schedule.mtbf):
-            wrong.append(("schedule", "a GameDay supports only time-based schedules", "use `every`, `cron` or `mtbf`"))
         if schedule and schedule.every and schedule.every < SHORTEST_INTERVAL:
             wrong.append(("schedule.every", f"must be at least {span(SHORTEST_INTERVAL)}", ""))
         if wrong:

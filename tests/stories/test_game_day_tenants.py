@@ -81,6 +81,9 @@ def injected(app: App) -> list[str]:
         ({"steps": []}, "there are no steps"),
         ({"steps": [EVICT], "from": 2}, "spec.from: there is no step 2"),
         ({"steps": [EVICT], "schedule": {"every": "1s"}}, "spec.schedule.every: must be at least 10 min"),
+        ({"steps": [EVICT], "schedule": {}}, "`every`, `cron` or `mtbf`"),
+        ({"steps": [EVICT], "schedule": {"every": "1h", "cron": "0 9 * * *"}}, "`every`, `cron` or `mtbf`"),
+        ({"steps": [EVICT], "schedule": {"manual": True}}, "`every`, `cron` or `mtbf`"),
         ({"steps": [EVICT], "schedule": {"cron": "0 0 30 2 *"}}, "the schedule would never run"),
     ],
 )
