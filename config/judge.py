@@ -71,7 +71,7 @@ class JudgeMetric(Section):
         default=FATAL,
         examples=["5x"],
         description=(
-            "Threshold at which this metric alone fails the comparison. With `5x`, the comparison fails if the "
+            "Factor at which this metric alone makes the comparison fail. With `5x`, the comparison fails if the "
             "metric is more than five times worse than in the control group and the result is statistically "
             "significant. Ignored for `info` metrics."
         ),

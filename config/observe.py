@@ -94,7 +94,7 @@ class NoticeSection(Section):
     use: str = Field(description="Name of the notifier, as listed by `simian plugins`.")
     on: tuple[Annotated[Phase, BeforeValidator(_by_todays_name)], ...] = Field(
         default=(Phase.STUCK, Phase.HALTED, Phase.JUDGED, Phase.PENDING),
-        description="Events to send. The `judged` event is sent only when a run fails.",
+        description="Events that trigger a notification. The `judged` event is sent only when a run fails.",
     )
     owners: Annotated[Patterns, Some] = Field(
         default=(),

@@ -86,9 +86,8 @@ class SteadyStateSection(ProbeSection):
         gt=timedelta(0),
         le=timedelta(hours=1),
         description=(
-            "How soon the probe must pass again after the fault ends. For a momentary fault such as a pod eviction, "
-            "the time is counted from the injection. If this field is set, a failing probe does not end the fault "
-            "early."
+            "Allow the probe to fail during the fault, provided that it passes again within this time after the "
+            "fault ends. For a momentary fault such as a pod eviction, the time is counted from the injection."
         ),
     )
     tolerated: bool = Field(

@@ -125,7 +125,7 @@ def judgement_text(judgement: Judgement) -> str:
 def notable_metrics(judgement: Judgement) -> list[MetricResult]:
     """Return the metrics that are worth showing in a report, starting with those that the fault harmed.
 
-    A metric is included if its status is not ``ok``, or if it can fail the comparison on its own (``role: guard``).
+    A metric is included if its status is not ``ok``, or if it alone can make the comparison fail (``role: guard``).
     """
     found = [metric for metric in judgement.metrics if metric.role == "guard" or metric.status != "ok"]
     return sorted(found, key=lambda metric: (metric.status != "harmed", metric.role != "guard"))

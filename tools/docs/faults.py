@@ -19,7 +19,7 @@ from tools.docs.tables import DOCS, table
 PAGE = DOCS / "reference/faults.md"
 TESTS = DOCS.parent / "tests/faults/README.md"
 ON_REAL_NODE = ("e2e/test_real_node.py", "helm/test_install_node.py", "latency/test_service_latency.py")
-STOPS = {NOBODY: "", BLAST_RADIUS: "everything that must opt in", "target": "the target"}
+STOPS = {NOBODY: "", BLAST_RADIUS: "the whole blast radius (see the previous row)", "target": "the target"}
 RETURNS = re.compile(r"^Return (a selector for |selectors for |the number of |what counts as unavailable: )?")
 PLATFORMS = {"kubernetes": "Kubernetes", "aws": "AWS", "toxiproxy": "toxiproxy"}
 

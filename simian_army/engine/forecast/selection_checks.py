@@ -70,7 +70,7 @@ class EmptyModeCheck(Value):
     eligible: int
 
     def __call__(self, scene: Scene) -> Verdict:
-        """Report that the monkey would select no targets, because the percentage in its ``mode`` rounds down to zero.
+        """Return the verdict for a monkey whose ``mode`` percentage rounds down to zero targets.
 
         The fault is denied for future scheduled runs. It is allowed for a manual run that starts now, because the user
         can choose a target with ``--target``.

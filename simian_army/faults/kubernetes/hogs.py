@@ -117,7 +117,7 @@ class HogFault(KubernetesFault):
 class CpuHog(HogFault):
     """Consume CPU on the target's node, from a separate pod.
 
-    - Takes effect once that pod is ready. Its CPU request equals its limit, so it does not start on a node with too
+    - Takes effect once the new pod is ready. Its CPU request equals its limit, so it does not start on a node with too
       little unreserved CPU.
     """
 
@@ -138,7 +138,7 @@ class CpuHog(HogFault):
 class MemoryHog(HogFault):
     """Consume memory on the target's node, from a separate pod.
 
-    - Takes effect once that pod has allocated the memory. The pod's memory request equals its limit, so it does not
+    - Takes effect once the new pod has allocated the memory. The pod's memory request equals its limit, so it does not
       start on a node with too little unreserved memory.
     - The pod requests 0.1 cores per GiB, up to one core. If the allocation takes more than 15 s (enough for about
       30 GiB), the fault is reported as having no effect.

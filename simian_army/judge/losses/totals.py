@@ -52,9 +52,10 @@ class Loss(Value):
 
     - ``since``: the release that the change is measured from. This is the baseline, or a later release if the metric is
       new or has a gap in its data.
-    - ``past_since``: the release at which the change went over the threshold and stayed there; empty unless the metric
+    - ``past_since``: the first release from which the change stayed above the threshold; empty unless the metric
       has failed.
-    - ``line``: the trend line, with one point for each release after ``since``; set only for the worst metrics.
+    - ``line``: the trend line, with one point for each release after ``since``. It is set only for the ``LINES``
+      metrics with the worst results.
     """
 
     name: str

@@ -68,8 +68,8 @@ class ZoneShift(Value):
     params: ClassVar[Params] = {
         "zone": Param(
             str,
-            "zone name or ID. Defaults to the zone of an active `zone-shift` fault or, if there is none, to the next "
-            "zone in rotation",
+            "zone name or ID. If another `zone-shift` fault is active, the default is that fault's zone; otherwise, "
+            "it is the least recently shifted zone that the target can afford to lose",
             example="eu-west-1a",
         ),
         "max_percent": Param(

@@ -90,9 +90,9 @@ class ResilienceTests(KubernetesFault):
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "attended": Param(
             bool,
-            "set by `simian test`, but not by scheduled tests. If true, every Service referenced in the pod "
-            "template or its ConfigMaps also counts as a dependency, and the test runs even if it could add errors "
-            "to the workload's metrics",
+            "whether a user started the test: true for `simian test`, and false for scheduled tests. If true, every "
+            "Service referenced in the pod template or its ConfigMaps also counts as a dependency, and the test runs "
+            "even if it could add errors to the workload's metrics",
         ),
     }
     undo = {marks.SIGNED_FOR: "the workload", marks.MARKED_OBJECTS: "the test pod"}

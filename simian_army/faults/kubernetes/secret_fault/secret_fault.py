@@ -68,9 +68,10 @@ class SecretFault(KeyFault):
     """Change one key of a Secret.
 
     - A mounted file changes within about a minute. An environment variable changes only when a pod starts.
-    - The original value is [backed up in another Secret](../guides/recovery.md#secrets). The ledger, marks, logs and
-      notifications hold only a salted digest.
-    - If the value is a file, [edits to its other lines](../guides/recovery.md#edits-during-a-fault) survive the revert.
+    - The original value is [backed up in another Secret](../guides/recovery.md#secrets). The ledger, annotations, logs
+      and notifications hold only a salted digest.
+    - If the key holds a file, [edits to unaffected lines](../guides/recovery.md#edits-during-a-fault) survive the
+      revert.
     - Denied for immutable Secrets, TLS Secrets, service account tokens and Helm releases.
     - Denied if it would remove a required value, such as an SSH key. For Docker credentials, `empty` writes `{}`.
     """
