@@ -95,7 +95,7 @@ def open_uninstaller(loaded: LoadedConfig, clock: Clock | None = None) -> Iterat
     """Open the connections needed to uninstall the fleet from its cluster, without opening the ledger.
 
     Raises:
-        ConfigError: the fleet has no objects in a cluster, or a platform cannot be used as configured.
+        ConfigError: the fleet is not installed in a Kubernetes cluster, or a platform cannot be used as configured.
     """
     clock = clock or SystemClock()
     with ExitStack() as closing:

@@ -42,7 +42,7 @@ _PARAMETER = re.compile(r"^    (\w+): (.*?)(?=^    \w+: |\Z)", re.MULTILINE | re
 IMPORT = 15.0  # seconds allowed for importing a third-party plug-in: large libraries on a cold disk are slow
 
 UNKNOWN_END = f"unknown; assume that {STAYS}"
-"""What happens to a reversible fault if both the agent and the watchdog die, unless it sets ``without_agent``."""
+"""The default ``without_agent`` text for a reversible fault: what happens if both the agent and the watchdog die."""
 
 
 class Plugin(Value):

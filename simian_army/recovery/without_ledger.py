@@ -46,7 +46,7 @@ class FoundFaults(Value):
 
     - ``orphans``: the faults that were found, keyed by ``(run ID, target ID)``.
     - ``record_names``: the names of their watchdog records, under the same keys.
-    - ``doubts``: warnings for the operator about anything that could not be read, and about old marks.
+    - ``doubts``: warnings for the operator about unreadable data, and about faults that expired long ago.
     - ``has_old_marks``: true if a target has the mark (annotation or tag) of a fault that expired long ago. An operator
       must decide whether to revert such a fault.
     """

@@ -69,7 +69,7 @@ def _untested_result(run: RunRecord) -> Result:
     if run.planned_tests:
         names = join_first([report.name for report in run.planned_tests], NAMED)
         dry_run = result(
-            "not tested", f"dry run: nothing was created. To test {names}, set `dry_run: false` or omit --dry-run"
+            "not tested", f"dry run: no test pod was created. To test {names}, set `dry_run: false` or omit --dry-run"
         )
         return replace(dry_run, exit_code=0)
     if run.would_be_injected:

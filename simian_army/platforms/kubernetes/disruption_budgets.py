@@ -48,8 +48,8 @@ class Budget(Value):
 class Budgets(Value):
     """An index of PodDisruptionBudgets, for quickly finding the ones that cover a workload.
 
-    Checking thousands of budgets against each workload would take seconds. So ``known`` groups them by namespace, and
-    then by one label from each budget's selector. A namespace is missing if its budgets could not be read.
+    Checking thousands of budgets against each workload would be slow, so the ``known`` mapping indexes them by
+    namespace, and then by one label from each selector. It omits namespaces whose budgets could not be read.
     """
 
     known: Mapping[str, Mapping[Label | None, Sequence[Budget]]]
