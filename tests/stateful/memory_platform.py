@@ -281,7 +281,7 @@ class Port:
 
 
 class Observed(KubernetesFault):
-    """Tells the port which writes inject a fault."""
+    """Reports which writes inject a fault, and which reverts fail before they can write."""
 
     platform = "memory"
     strikes = "node"
@@ -289,6 +289,13 @@ class Observed(KubernetesFault):
     def inject(self, fault: Fault, mark: Mark) -> None:
         with cast("Port", self.port).injection(mark):
             super().inject(fault, mark)  # type: ignore[misc]
+
+    def revert(self, fault: Fault, mark: Mark) -> Evidence:
+        port = cast("Port", self.port)
+        if port.server.network is Network.UNREACHABLE:
+            # The revert fails on its first read, so the server never sees its write. The retry backs off all the same.
+            port.server.observer.write_failed(Write(port.process, fault.target.id, (), None))
+        return super().revert(fault, mark)  # type: ignore[misc]
 
     def reach(self, fault: Fault) -> None:
         return None

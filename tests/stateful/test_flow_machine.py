@@ -243,3 +243,18 @@ def test_a_mark_that_returns_after_the_watchdogs_revert_is_removed() -> None:
     machine.the_agent_restarts()
     assert any(machine.simulation.ledger.query(phase=Phase.ADOPTED))
     machine.teardown()  # fails if anything is left over
+
+
+def test_a_revert_is_retried_within_its_backoff_after_an_outage() -> None:
+    machine = FlowMachine()
+    machine.start()
+    machine.a_monkey_runs(is_repaired=False, monkey="cordon")
+    machine.the_network_changes(network=Network.UNREACHABLE)
+    machine.time_passes(agent_first=False, seconds=260.0)
+    machine.the_agent_is_told_to_end()
+    assert machine.simulation.expectations.held
+
+    machine.the_network_changes(network=Network.WORKS)
+    machine.time_passes(agent_first=False, seconds=32.0)
+    assert not machine.simulation.expectations.held
+    machine.teardown()  # fails if a revert was overdue
