@@ -7,6 +7,7 @@ from datetime import timedelta
 from typing import Any, Literal, Protocol, TypeAlias
 
 from simian_army.core.discovery import RequestPath, Source
+from simian_army.core.experiments import Experiment, ExperimentResult
 from simian_army.core.request_plots import Plot
 from simian_army.core.values import Value
 
@@ -39,6 +40,9 @@ AtStart: TypeAlias = Literal["serves", "waits", "exits"]
 SHORTEST_TIME_LIMIT = timedelta(minutes=20)
 """The time limit of one workload's tests, unless it is configured or their plan needs more."""
 
+OUTAGE = timedelta(seconds=45)
+"""How long connections are refused by default. Clients that give up after their last retry often try for 20 to 40 s."""
+
 PYTHON_IMAGE = "python:3.13-alpine@sha256:bf12ecc0bea3f171d55145dd02c78b5eeb09f30ee2ac9cc2b4c9e4e8f5e30741"
 
 
@@ -47,7 +51,12 @@ SIDECAR_LIMITS: Mapping[str, str] = {"cpu": "500m", "memory": "64Mi"}
 
 
 class ResilienceSettings(Value):
-    """The settings for resilience tests. Each field is documented in the ``resilience`` configuration section."""
+    """The settings for resilience tests. Each field is documented in the ``resilience`` configuration section.
+
+    - ``outage``: None stands for ``OUTAGE``, or for longer if the workload's probes need that to have an effect.
+    - ``burst``, ``burst_rate``: the most requests that fill a pool, and the most of them per second (None for no
+      limit). Both already allow for a configured ``rate`` and ``outstanding``.
+    """
 
     image: str = PYTHON_IMAGE
     timeout: timedelta | None = None
@@ -65,6 +74,9 @@ class ResilienceSettings(Value):
     keep_annotations: tuple[str, ...] = ()
     sidecar_requests: Mapping[str, str] = {}
     sidecar_limits: Mapping[str, str] = {}
+    outage: timedelta | None = None
+    burst: int = 20
+    burst_rate: float | None = None
 
     @property
     def request_timeout(self) -> float:
@@ -95,7 +107,8 @@ class Weakness(Value, omit_defaults=True):
     """A weakness found by a resilience test, with evidence and advice.
 
     If the user has exempted the weakness, ``exempt`` describes the exemption, and the weakness does not fail the test.
-    ``id`` may be one that only a later version knows.
+    ``id`` may be one that only a later version knows. ``experiments`` are those that showed the weakness, each with
+    only the routes that had it. Earlier versions stored none.
     """
 
     id: str
@@ -103,14 +116,19 @@ class Weakness(Value, omit_defaults=True):
     advice: str
     patch: VerifiedPatch | None = None
     exempt: str = ""
+    experiments: tuple[Experiment, ...] = ()
 
 
 class CheckResult(Value, array_like=True):
-    """One test's result for one weakness: ``passed``, ``failed`` or ``not tested``, and the evidence for it."""
+    """One test's result for one weakness: ``passed``, ``failed`` or ``not tested``, and the evidence for it.
+
+    ``applies`` is False for a check that was not tested because it cannot apply, which leaves the test complete.
+    """
 
     id: str
     result: str
     evidence: str
+    applies: bool = True
 
 
 class Cell(Value):
@@ -124,14 +142,57 @@ class Cell(Value):
     seconds: float
 
 
+class Column(Value, array_like=True):
+    """One kind of failure in the dependency table.
+
+    ``key`` names its cells in JSON. ``is_recovery`` is True if they say whether a route recovered.
+    """
+
+    key: str
+    heading: str
+    is_recovery: bool = False
+
+
+ORIGINAL_COLUMNS = (
+    Column("refused", "IF IT REFUSES"),
+    Column("hang", "IF IT HANGS"),
+    Column("failover", "AFTER A FAILOVER", is_recovery=True),
+)
+"""The columns of a stored table that lists none. Their cells are stored as fields of ``RouteFacts``."""
+
+
 class RouteFacts(Value):
-    """One row of the dependency table. Whatever was not measured is None."""
+    """One row of the dependency table. Whatever was not measured is None. Build it with ``of``, and read ``cells``."""
 
     path: str
     uses: bool | None = None
     refused: Cell | None = None
     hang: Cell | None = None
     failover: Cell | None = None
+    others: Mapping[str, Cell | None] = {}
+
+    @classmethod
+    def of(cls, path: str, cells: Mapping[str, Cell | None], *, uses: bool | None) -> RouteFacts:
+        """Return the row with these cells, which are keyed by column."""
+        others = dict(cells)
+        refused, hang, failover = (others.pop(column.key, None) for column in ORIGINAL_COLUMNS)
+        return cls(path, uses, refused, hang, failover, others)
+
+    @property
+    def cells(self) -> Mapping[str, Cell | None]:
+        """The row's cells, keyed by column."""
+        return {"refused": self.refused, "hang": self.hang, "failover": self.failover, **self.others}
+
+
+class Pool(Value):
+    """How many ``connections`` to a dependency were open after a burst of ``requests``.
+
+    ``may_be_larger`` is True unless the burst has shown that more requests would not open more connections.
+    """
+
+    connections: int
+    requests: int
+    may_be_larger: bool
 
 
 class DependencyFacts(Value):
@@ -141,6 +202,9 @@ class DependencyFacts(Value):
     - ``declared``: ``optional`` or ``required``, if the owner has said so.
     - ``attempts_per_second``, ``backs_off``: how often the pod tried to connect while connections were refused, and
       whether it did so less often in the second half of that time.
+    - ``columns``: the failures that the table has for this dependency.
+    - ``pool``: the connections that were open when the dependency failed after a burst.
+    - ``outage_seconds``: how long connections were refused.
     """
 
     name: str
@@ -149,6 +213,9 @@ class DependencyFacts(Value):
     declared: str = ""
     attempts_per_second: float | None = None
     backs_off: bool | None = None
+    columns: tuple[Column, ...] = ORIGINAL_COLUMNS
+    pool: Pool | None = None
+    outage_seconds: float | None = None
 
 
 class ResilienceTest(Value, omit_defaults=True):
@@ -163,6 +230,7 @@ class ResilienceTest(Value, omit_defaults=True):
     - ``facts``: a dependency test's rows of the table.
     - ``source``: where the dependency was found. Earlier versions stored none.
     - ``is_service``: ``dependency`` is known to name a Service, as ``NAME`` or ``NAME.NAMESPACE``, and not a domain.
+    - ``experiments``: the experiments that have finished. Earlier versions stored none.
     """
 
     name: str
@@ -176,6 +244,7 @@ class ResilienceTest(Value, omit_defaults=True):
     facts: DependencyFacts | None = None
     source: Source | None = None
     is_service: bool = False
+    experiments: tuple[ExperimentResult, ...] = ()
 
     @property
     def title(self) -> str:
@@ -205,6 +274,9 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``outside_addresses``: the servers to which a test pod connected, and for which no Service was found.
     - ``annotations``: the annotations with which a scheduled test would cover what this run has found.
     - ``has_no_dependencies``: the run has searched the manifest and a pod's connections, and found no dependency.
+    - ``no_request_succeeded``: the port serves HTTP, but no request to it has succeeded.
+    - ``inconclusive``: how a route that worked at first stopped working without a failure of ours; otherwise empty.
+    - ``successors``: for each route that the owner has declared gone, the route that replaces it.
     """
 
     workload: str
@@ -221,6 +293,9 @@ class ResilienceReport(Value, omit_defaults=True):
     outside_addresses: tuple[str, ...] = ()
     annotations: Mapping[str, str] = {}
     has_no_dependencies: bool = False
+    no_request_succeeded: bool = False
+    inconclusive: str = ""
+    successors: Mapping[str, str] = {}
 
     @property
     def name(self) -> str:
