@@ -41,7 +41,7 @@ from simian_army.results.coverage import (
     unresolved_weaknesses,
 )
 from simian_army.results.latest_results import Denial, PastResult, read_denials, read_fault_results, read_test_results
-from simian_army.results.resilience import WorkloadTests
+from simian_army.results.resilience_history import WorkloadTests
 from simian_army.safety.protected import protection
 
 if TYPE_CHECKING:

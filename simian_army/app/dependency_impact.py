@@ -26,7 +26,7 @@ from simian_army.results.dependency_effects import effects_of
 from simian_army.results.dependency_impact import Dependent, Impact, host_of, is_host, parse_dependency
 from simian_army.results.latest_results import read_test_results
 from simian_army.results.published import PublishedTest
-from simian_army.results.resilience import PastTest, WorkloadTests
+from simian_army.results.resilience_history import PastTest, WorkloadTests
 
 DECLARED, MENTIONED = "an annotation lists it as a dependency", "its manifest mentions the Service"
 

@@ -12,7 +12,7 @@ from simian_army.core.threads import in_background
 from simian_army.core.values import replace
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.readiness import Readiness, read_weak_workloads
-from simian_army.results.resilience import WorkloadTests
+from simian_army.results.resilience_history import WorkloadTests
 
 PATIENCE = 5.0
 """The seconds for which a release waits for the cluster, which has today's exemptions and Services."""

@@ -18,7 +18,7 @@ from simian_army.platforms.kubernetes.facts import ANNOTATIONS
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT
 from simian_army.results.coverage import proves_resilience, why_outdated
 from simian_army.results.published import ANNOTATION, PublishedTest, parse_summary
-from simian_army.results.resilience import WorkloadTests, read_tests
+from simian_army.results.resilience_history import WorkloadTests, read_tests
 from simian_army.results.self_reports import SelfReport
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from simian_army.report.resilience.content import Results, Row, ShownTest, show_
 from simian_army.results import coverage
 from simian_army.results.coverage import TESTS, WorkloadCoverage
 from simian_army.results.record import read_record
-from simian_army.results.resilience import PastTest
+from simian_army.results.resilience_history import PastTest
 
 Plots: TypeAlias = Callable[[str, str], tuple[Plot, ...]]
 

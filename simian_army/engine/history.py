@@ -26,7 +26,7 @@ from simian_army.engine.context import CheckContext
 from simian_army.engine.pod_monkeys import ReplicaBudget, commands_for, find_pod_monkeys, is_opted_in, pod_of
 from simian_army.results.measurements import conclusion_of
 from simian_army.results.requests import RequestTotals, requests_to
-from simian_army.results.resilience import read_tests
+from simian_army.results.resilience_history import read_tests
 
 DAY = timedelta(days=1)
 

@@ -22,7 +22,7 @@ from simian_army.platforms.kubernetes.request import FEW, Call
 from simian_army.platforms.kubernetes.service_names import ServiceName
 from simian_army.resilience.kubernetes.declarations import declared_dependencies
 from simian_army.resilience.kubernetes.references import MAX_CONFIG_MAPS, find_references, used_config_maps
-from simian_army.results.resilience import PastTest, WorkloadTests
+from simian_army.results.resilience_history import PastTest, WorkloadTests
 
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.platform import Kubernetes

@@ -26,7 +26,7 @@ from simian_army.core.threads import start_thread
 from simian_army.core.values import replace
 from simian_army.engine.context import EngineContext
 from simian_army.engine.revert import FaultUpdate
-from simian_army.results.resilience import WorkloadTests, read_tests
+from simian_army.results.resilience_history import WorkloadTests, read_tests
 
 FINISHED = Reason(Code.COMPLETED, "the tests have finished")
 OUT_OF_TIME = Reason(Code.TIME_OVER, "the tests have reached their time limit")

@@ -19,7 +19,8 @@ from simian_army.engine.context import CheckContext
 from simian_army.engine.removed_dependencies import RemovedDependencies
 from simian_army.monkeys.conformity.exemptions import ANNOTATIONS
 from simian_army.monkeys.conformity.weaknesses import with_exemptions
-from simian_army.results.resilience import OpenWeakness, WorkloadTests, patch_command, read_tests
+from simian_army.results.resilience import patch_command
+from simian_army.results.resilience_history import OpenWeakness, WorkloadTests, read_tests
 
 if TYPE_CHECKING:
     from simian_army.platforms.kubernetes.platform import Kubernetes

@@ -19,7 +19,7 @@ from simian_army.core.text import counted
 from simian_army.core.values import Value, replace
 from simian_army.results.latest_results import PastResult
 from simian_army.results.model import Word
-from simian_army.results.resilience import OpenWeakness, PastTest, WorkloadTests
+from simian_army.results.resilience_history import OpenWeakness, PastTest, WorkloadTests
 from simian_army.results.self_reports import SelfReport
 
 State: TypeAlias = Literal["failed", "passed", "outdated", "inconclusive", "denied", "never run"]

@@ -16,7 +16,7 @@ from simian_army.ledger.latest_outcomes import find_latest_outcomes, find_latest
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.faults import outcome_word
 from simian_army.results.model import Word
-from simian_army.results.resilience import WorkloadTests, summarize_tests
+from simian_army.results.resilience_history import WorkloadTests, summarize_tests
 
 SEARCHED_DENIALS = 500
 """How many of the most recent DENIED events are searched to find out why a workload's faults were denied.

@@ -17,7 +17,7 @@ from simian_army.ledger import latest_outcomes
 from simian_army.ledger.ledger import SqlLedger
 from simian_army.results.coverage import cell_of
 from simian_army.results.latest_results import read_fault_results, read_test_results
-from simian_army.results.resilience import read_tests
+from simian_army.results.resilience_history import read_tests
 from tests.ledger.places import NOW, Place, note, opened
 
 WEB, CART = "shop/Deployment/web", "shop/Deployment/cart"

@@ -1,0 +1,128 @@
+"""Look up a workload's latest resilience test results, and the weaknesses that are still open."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from datetime import datetime
+
+from msgspec import Struct, field, structs
+
+from simian_army.core.backends import Ledger
+from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.payloads import ResilienceData
+from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
+from simian_army.core.subjects import is_other_cluster
+from simian_army.core.values import Value, replace
+
+
+class PastTest(Value):
+    """A past resilience test from the ledger, with its run and the workload revision that it tested."""
+
+    test: ResilienceTest
+    run: str
+    at: datetime
+    revision: str
+
+
+class OpenWeakness(Value):
+    """A weakness that a resilience test revealed, and that no later test has shown to be fixed.
+
+    ``found`` is the most recent test that revealed it.
+    """
+
+    weakness: Weakness
+    found: PastTest
+
+
+class WorkloadTests(Struct):
+    """The resilience test results for one workload.
+
+    - ``latest``: each test's most recent conclusive result, keyed by test title. For a test that has never passed or
+      failed, the value is the most recent attempt.
+    - ``weaknesses``: the weaknesses that the tests found, including exempt ones, keyed by test title and weakness ID.
+    - ``attempted``: when each test last ran, whatever its result, keyed by test title.
+    - ``last_run``, ``last_revision``: the time and the workload revision of the last test, whatever its result.
+    - ``without_dependencies``: the last revision in which a test searched for dependencies and found none.
+    """
+
+    latest: dict[str, PastTest] = field(default_factory=dict)
+    weaknesses: dict[tuple[str, str], OpenWeakness] = field(default_factory=dict)
+    attempted: dict[str, datetime] = field(default_factory=dict)
+    last_run: datetime | None = None
+    last_revision: str = ""
+    without_dependencies: str | None = None
+
+    @property
+    def open_weaknesses(self) -> list[OpenWeakness]:
+        """The weaknesses that are neither resolved nor exempt."""
+        return [each for each in self.weaknesses.values() if not each.weakness.exempt]
+
+    @property
+    def of_dependencies(self) -> list[PastTest]:
+        """The dependency tests whose results or weaknesses still count."""
+        tests = (*self.latest.values(), *(each.found for each in self.weaknesses.values()))
+        return [past for past in tests if past.test.dependency]
+
+    def reassessed(self, exemption: Callable[[str], str], is_removed: Callable[[PastTest], bool]) -> WorkloadTests:
+        """Return the results as they stand today, which may differ from what was stored.
+
+        ``exemption`` describes the exemption that is in force for a weakness ID, or returns "". ``is_removed`` returns
+        whether the workload no longer has the dependency that a test was about.
+        """
+        is_sound = not (self.weaknesses or any(past.test.weaknesses for past in self.latest.values()))
+        if is_sound and not any(map(is_removed, self.of_dependencies)):  # true of most of thousands of workloads
+            return self
+
+        def weakness_today(weakness: Weakness) -> Weakness:
+            return replace(weakness, exempt=exemption(weakness.id))
+
+        def test_today(past: PastTest) -> PastTest:
+            found = tuple(map(weakness_today, past.test.weaknesses))
+            return replace(past, test=replace(past.test, weaknesses=found)) if found else past
+
+        weaknesses = {
+            key: OpenWeakness(weakness_today(each.weakness), each.found)
+            for key, each in self.weaknesses.items()
+            if not is_removed(each.found)
+        }
+        latest = {title: test_today(past) for title, past in self.latest.items() if not is_removed(past)}
+        return structs.replace(self, latest=latest, weaknesses=weaknesses)
+
+    def add(self, report: ResilienceReport, run: str, at: datetime) -> None:
+        """Update the results with a report. Reports must be added in chronological order."""
+        self.last_run, self.last_revision = at, report.revision
+        if report.has_no_dependencies:
+            self.without_dependencies = report.revision
+        for test in report.tests:
+            past, earlier = PastTest(test, run, at, report.revision), self.latest.get(test.title)
+            if test.result != "not tested" or earlier is None or earlier.test.result == "not tested":
+                self.latest[test.title] = past
+            if test.seconds:
+                self.attempted[test.title] = at
+            for weakness_id in test.ruled_out:
+                self.weaknesses.pop((test.title, weakness_id), None)
+            self.weaknesses |= {(test.title, each.id): OpenWeakness(each, past) for each in test.weaknesses}
+
+
+def read_tests(ledger: Ledger, cluster: str = "", since: datetime | None = None) -> Mapping[str, WorkloadTests]:
+    """Return each workload's resilience test history, keyed by workload name.
+
+    If ``cluster`` (a UID) is set, tests in other clusters are ignored.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    return summarize_tests(ledger.query(phase=Phase.TESTED, since=since), cluster)
+
+
+def summarize_tests(events: Iterable[AuditEvent], cluster: str = "") -> Mapping[str, WorkloadTests]:
+    """Build each workload's resilience test history from TESTED events, which must be sorted oldest first.
+
+    The result is keyed by workload name. If ``cluster`` (a UID) is set, tests in other clusters are ignored.
+    """
+    workloads: dict[str, WorkloadTests] = {}
+    for event in events:
+        data = ResilienceData.of(event)
+        if (report := data.report) and not is_other_cluster(data.cluster, cluster):
+            workloads.setdefault(report.workload, WorkloadTests()).add(report, event.run, event.at)
+    return workloads
