@@ -72,6 +72,8 @@ class Dependency(Value):
     - ``problem``: why it cannot be tested; empty if it can.
     - ``source``: where it was found. If there are several places, an option comes first, then an annotation.
     - ``addresses``: its known IP addresses. A connection to one of them bypasses the proxy.
+    - ``backends``: the IP addresses of its Service's endpoints; empty if they are unknown.
+    - ``server``: identifies the real server, and is the same for all workloads and namespaces that use it.
     """
 
     name: str
@@ -80,6 +82,8 @@ class Dependency(Value):
     problem: str = ""
     source: Source = Source("option", "--dependency")
     addresses: tuple[str, ...] = ()
+    backends: tuple[str, ...] = ()
+    server: str = ""
 
     @property
     def test(self) -> ResilienceTest:
@@ -104,6 +108,7 @@ class Plan(Value):
     - ``unobservable``: why this kind of replica cannot show a weakness, keyed by its ID. Tests can pass without these.
     - ``has_manifest``: False if there is no manifest that a fix could change.
     - ``watches_connections``: True if the servers to which a replica connects are added to the dependencies.
+    - ``delayable``: if the shutdown test runs without dependency tests, the dependencies whose replies it may delay.
     """
 
     endpoint: Endpoint
@@ -115,6 +120,7 @@ class Plan(Value):
     has_manifest: bool = True
     remedies: Remedies = Remedies()
     watches_connections: bool = False
+    delayable: Sequence[Dependency] = ()
 
     @property
     def tests(self) -> tuple[ResilienceTest, ...]:

@@ -164,14 +164,17 @@ class Finder(Value):
         qualified = f"{name.name}.{name.namespace}"
         short = (name.name,) if name.namespace == self.namespace else ()
         domain = self.port.resilience_settings().cluster_domain
-        aliases = (*short, qualified, f"{qualified}.svc", f"{qualified}.svc.{domain}")
+        full_name = f"{qualified}.svc.{domain}"
+        aliases = (*short, qualified, f"{qualified}.svc", full_name)
         ports = sorted({*ports, *(int(each["port"]) for each in tcp_ports(service))})
         if host := at(service, "spec.externalName"):
             return self._external(aliases[0], aliases, str(host).rstrip("."), ports)
         address = str(at(service, "spec.clusterIP"))
         if address == "None" or not ports:
             return Redirect(aliases[0], problem="the Service is headless or has no TCP port, so it cannot be proxied")
-        return Redirect(aliases[0], ports=tuple(ports), addresses=(address,), aliases=aliases, upstream=address)
+        return Redirect(
+            aliases[0], ports=tuple(ports), addresses=(address,), server=full_name, aliases=aliases, upstream=address
+        )
 
     def _external(self, name: str, aliases: tuple[str, ...], host: str, ports: Sequence[int]) -> Redirect:
         if not self._is_allowed(host):
@@ -180,7 +183,7 @@ class Finder(Value):
         if not ports:
             return Redirect(name, problem=f"cannot determine the port; specify the dependency as {name}:PORT")
         # With the final dot, the sidecar's lookup bypasses the alias in /etc/hosts.
-        return Redirect(name, ports=tuple(dict.fromkeys(ports)), aliases=aliases, upstream=f"{host}.")
+        return Redirect(name, ports=tuple(dict.fromkeys(ports)), server=host, aliases=aliases, upstream=f"{host}.")
 
     def _is_allowed(self, host: str) -> bool:
         allowed = self.port.resilience_settings().external_hosts

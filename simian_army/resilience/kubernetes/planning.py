@@ -75,7 +75,8 @@ class PodPlan(Value):
 
     def manifest(self, setup: Setup, metadata: Json, seconds: int) -> dict[str, Any]:
         """Return the manifest of a test pod that Kubernetes stops after ``seconds``, or at the time limit."""
-        limit = replace(self.plan, dependencies=list(self.redirects.values())).time_limit
+        tested = list(self.redirects.values()) if DEPENDENCY in self.plan.names else []
+        limit = replace(self.plan, dependencies=tested).time_limit
         seconds = min(seconds, int(limit))
         template = apply_fixes(self.workload.template, setup.fixes, self.plan.endpoint.port)
         return self.design.build(template, metadata, seconds, setup.step, self.redirects.get(setup.dependency))
@@ -92,6 +93,8 @@ def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, loo
     isolation, settings = isolate(port, workload, services, around, lookups.is_balanced), port.resilience_settings()
     if drain := params.get("drain"):
         settings = replace(settings, drain=timedelta(seconds=drain))
+    if outage := params.get("outage"):
+        settings = replace(settings, outage=timedelta(seconds=outage))
     if isolation.keeps_identity and not params.get("attended"):
         _expect_consent(workload, isolation, around)
     replica = around.replica or workload.template
@@ -103,11 +106,22 @@ def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, loo
     searches = bool(params.get("attended")) and DEPENDENCY in names
     design = PodDesign(requests, isolation, settings, user, resources, priority_class, likeness, searches)
     expect_headroom(around.quotas, replica, workload.surge, resources, priority_class)
-    references = read_references(port, workload) if searches else References()
-    found = find_dependencies(port, workload, services, params, references) if DEPENDENCY in names else []
-    dependencies = [design.check_ports(workload.template, each) for each in found]
+    uses_proxy = DEPENDENCY in names or SHUTDOWN in names
+    references = read_references(port, workload) if uses_proxy and params.get("attended") else References()
+    found = find_dependencies(port, workload, services, params, references) if uses_proxy else []
+    found = [design.check_ports(workload.template, each) for each in found]
+    dependencies = found if DEPENDENCY in names else []
+    delayable = [] if DEPENDENCY in names else [each for each in found if not each.problem]
     exempt = lookups.exemptions(at(workload.obj, "metadata.annotations") or {})
-    plan = Plan(requests.endpoint, names, dependencies, design.settings, exempt, watches_connections=searches)
+    plan = Plan(
+        requests.endpoint,
+        names,
+        dependencies,
+        design.settings,
+        exempt,
+        watches_connections=searches,
+        delayable=delayable,
+    )
     if plan.is_empty and (not searches or any(each.source.is_named for each in dependencies)):
         problems = "; ".join(f"{each.name}: {each.problem}" for each in dependencies)
         raise Refused(problems or "the workload has no known dependencies; add --dependency HOST:PORT")
@@ -122,7 +136,7 @@ def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, loo
         longest_time_limit=plan.longest_time_limit,
         paths=plan.endpoint.given,
     )
-    redirects = {each.name: each for each in dependencies}
+    redirects = {each.name: each for each in (*dependencies, *delayable)}
     report = replace(report, annotations=matching_annotations(workload, redirects, report))
     return PodPlan(
         plan, workload, design, redirects, lookups.mesh_proxies, report, around.may_have_quota, model, services
