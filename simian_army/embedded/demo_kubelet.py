@@ -22,7 +22,8 @@ from simian_army.embedded.kube.objects import condition, leaving, put, spec_of, 
 from simian_army.embedded.kube.resources import POD
 from simian_army.embedded.kube.store import Key
 from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.resilience.sidecar import Sidecar, Spec, decode_spec
+from simian_army.resilience.harness.messages import Spec, decode_spec
+from simian_army.resilience.harness.sidecar import Sidecar
 
 Json = dict[str, Any]
 

@@ -2,6 +2,6 @@
 
 A *scenario* (``scenarios/``) does something to a *replica* (``replica.py``) and returns typed observations
 (``observations.py``). A *check* (``checks/``) turns them into a weakness, a pass or "not tested". ``runner.py`` decides
-the order, and tries fixes. ``kubernetes/`` implements the replica as a test pod, in which ``sidecar.py`` runs, and
+the order, and tries fixes. ``kubernetes/`` implements the replica as a test pod, in which ``harness/`` runs, and
 ``local/`` implements it as a local process.
 """

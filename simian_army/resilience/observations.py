@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from simian_army.core.values import Value
+from simian_army.resilience.harness.messages import CLOSED, CONNECT, LAST_CALL, REFUSED, TRUNCATED, Request
 from simian_army.resilience.outage import Period
 from simian_army.resilience.replica import HookFailure, Termination
-from simian_army.resilience.sidecar import CLOSED, CONNECT, LAST_CALL, REFUSED, TRUNCATED, Request
 from simian_army.resilience.traffic import ENOUGH, Route, usual_error
 
 IN_FLIGHT = 0.2

@@ -11,9 +11,9 @@ from typing import Literal
 from simian_army.core.resilience import AtStart, Cell, DependencyFacts, ResilienceSettings, RouteFacts
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import TcpProbe
+from simian_army.resilience.harness.messages import TIMEOUT, WAITING, Request
 from simian_army.resilience.plan import Dependency
 from simian_army.resilience.replica import Restart
-from simian_army.resilience.sidecar import TIMEOUT, WAITING, Request
 from simian_army.resilience.traffic import NO_PATH, Route, finished
 
 SLOW = 1.0

@@ -10,9 +10,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from simian_army.core.request_plots import MAX_BUCKETS, MAX_LANES, Lane, Mark, Plot
+from simian_army.resilience.harness.messages import CONNECT, TIMEOUT, WAITING, Request
 from simian_army.resilience.observations import Shutdown, Startup
 from simian_army.resilience.outage import SLOW, ColdStart, Outage, Period
-from simian_army.resilience.sidecar import CONNECT, TIMEOUT, WAITING, Request
 from simian_army.resilience.traffic import Route, usual_error
 
 _STEPS = (0.1, 0.2, 0.25, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0)

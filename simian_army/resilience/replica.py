@@ -17,7 +17,7 @@ from simian_army.core.errors import SimianError
 from simian_army.core.resilience import Progress, VerifiedPatch
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import Fix
-from simian_army.resilience.sidecar import Request, Step, Tick
+from simian_army.resilience.harness.messages import Request, Step, Tick
 
 POLL_EVERY, POLL_RARELY = 0.5, 2.0
 """A long wait polls less and less often. Measurements are timed by the sidecar, so they lose no precision."""

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 
 from simian_army.core.discovery import Source
 from simian_army.core.values import Value
-from simian_army.resilience import sidecar
-from simian_army.resilience.sidecar import CONNECT, WAITING, Request
+from simian_army.resilience.harness import messages
+from simian_army.resilience.harness.messages import CONNECT, WAITING, Request
 
 BASELINE = 3.0
 """How long a route must work without an error to count as being served."""
@@ -22,12 +22,12 @@ NO_PATH = (
 )
 
 _ERRORS = {
-    sidecar.REFUSED: "connection refused",
-    sidecar.RESET: "connection reset",
-    sidecar.CLOSED: "connection closed",
-    sidecar.TRUNCATED: "incomplete response",
-    sidecar.UNFINISHED: "incomplete response",
-    sidecar.NOT_HTTP: "not an HTTP response",
+    messages.REFUSED: "connection refused",
+    messages.RESET: "connection reset",
+    messages.CLOSED: "connection closed",
+    messages.TRUNCATED: "incomplete response",
+    messages.UNFINISHED: "incomplete response",
+    messages.NOT_HTTP: "not an HTTP response",
 }
 
 

@@ -11,7 +11,10 @@ from unittest.mock import patch
 
 from simian_army.core import values
 from simian_army.core.resilience import ResilienceReport, ResilienceSettings, VerifiedPatch
-from simian_army.resilience import fixes, sidecar
+from simian_army.resilience import fixes
+from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.messages import Forward, Spec, encode
+from simian_army.resilience.harness.sidecar import Sidecar
 from simian_army.resilience.plan import Dependency, Endpoint, Plan
 from simian_army.resilience.replica import HookFailure, Lifecycle, Replica, Restart, Termination
 from simian_army.resilience.runner import Runner
@@ -58,13 +61,12 @@ class SimulatedReplica(Replica):
         self.world, self.pod, self.setup = world, world.pod_with(setup.fixes), setup
         self.step, self.log, self.history, self.processes = setup.step, [], [], []
         self.failures, self.is_ready, self.is_gone = {"/ready": 0, "/alive": 0}, False, False
-        forwards = [sidecar.Forward(HOST, world.proxy_port, HOST, world.store_port)] if setup.dependency else []
+        forwards = [Forward(HOST, world.proxy_port, HOST, world.store_port)] if setup.dependency else []
         heads = [f"GET {path} HTTP/1.1\r\n\r\n" for path in world.plan.endpoint.possible_paths]
-        spec = sidecar.Spec(
-            world.port, heads, False, world.plan.settings.request_timeout, forwards, True, world.secret_headers
-        )
-        self.sidecar = sidecar.Sidecar(HOST, spec, lambda: sidecar.encode(self.step), self.log.append, self)
-        self.sidecar.can_fail_over &= world.can_fail_over
+        spec = Spec(world.port, heads, False, world.plan.settings.request_timeout, forwards, True, world.secret_headers)
+        self.sidecar = Sidecar(HOST, spec, lambda: encode(self.step), self.log.append, self)
+        if not world.can_fail_over:
+            self.sidecar.unsupported = ["fail over", "unreachable"]
         self.measuring, self.kubelet = world.loop.create_task(self.sidecar.run()), world.loop.create_task(self._run())
 
     def lifecycle(self):
@@ -114,6 +116,11 @@ class SimulatedReplica(Replica):
 
     def refusals(self):
         return sum(each.refusals for each in self.processes) + self.sidecar.client.refusals
+
+    sees_closed = True
+
+    def is_busy(self):
+        return bool(self.world.peers)
 
     def peers(self):
         return dict.fromkeys(self.world.peers, True)
@@ -186,7 +193,7 @@ class World:
         with ExitStack() as stack:
             self.loop = stack.enter_context(closing(VirtualLoop()))
             self.port, self.proxy_port = (stack.enter_context(_reserved()).getsockname()[1] for _ in range(2))
-            stack.enter_context(patch.object(sidecar, "now", self.loop.unix_time))
+            stack.enter_context(patch.object(clock, "now", self.loop.unix_time))
             stack.callback(self.loop.cancel_all)
             store = stack.enter_context(closing(self.loop.run_until_complete(asyncio.start_server(_echo, HOST, 0))))
             self.store_port = store.sockets[0].getsockname()[1]

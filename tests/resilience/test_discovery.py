@@ -8,9 +8,9 @@ from simian_army.core.printed_commands import Destination, thread_destination
 from simian_army.core.resilience import DependencyFacts
 from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
+from simian_army.resilience.harness.messages import Step, decode_spec
 from simian_army.resilience.kubernetes.discovery import PodDiscovery
 from simian_army.resilience.replica import Setup
-from simian_army.resilience.sidecar import Step, decode_spec
 from tests.resilience.objects import Cluster, obj, replica, service, web, web_service, workload
 
 CACHE = service("cache", 6379, clusterIP="10.96.0.20", selector={"app": "cache"})

@@ -8,11 +8,11 @@ import pytest
 
 from simian_army.core import marks
 from simian_army.core.errors import Forbidden, PlatformError, Refused
+from simian_army.resilience.harness.messages import Forward, decode_spec
 from simian_army.resilience.kubernetes.dependencies import DECLARATIONS, DEPENDENCIES
 from simian_army.resilience.kubernetes.isolation import PLUGIN_POLICIES
 from simian_army.resilience.kubernetes.manifest import GATE, LOOPBACK
 from simian_army.resilience.kubernetes.scheduling import PRIORITY_CLASSES, REQUIRED
-from simian_army.resilience.sidecar import Forward, decode_spec
 from tests.resilience.objects import APP, Cluster, obj, service, web, web_service, workload
 
 CACHE = service("cache", 6379)

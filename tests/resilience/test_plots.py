@@ -5,10 +5,10 @@ from msgspec.json import encode
 
 from simian_army.core.request_plots import MAX_BUCKETS, MAX_LANES, MAX_PLOTS, Plot, merge_plots
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP
+from simian_army.resilience.harness.messages import WAITING, Request
 from simian_army.resilience.outage import Outage, Period
 from simian_army.resilience.plan import Dependency
 from simian_army.resilience.plots import plots_of
-from simian_army.resilience.sidecar import WAITING, Request
 from simian_army.resilience.traffic import Route
 from tests.resilience.scripted_app import App
 from tests.resilience.simulation import Pod, World

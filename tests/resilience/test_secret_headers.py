@@ -6,7 +6,8 @@ import pytest
 
 from simian_army.core.errors import Refused
 from simian_army.core.resilience import SIDECAR, STARTUP
-from simian_army.resilience import sidecar
+from simian_army.resilience.harness.main import add_secret_headers
+from simian_army.resilience.harness.messages import HEADER_FOLDER, decode_spec
 from simian_army.resilience.kubernetes.secret_headers import SECRET_HEADERS
 from tests.resilience.objects import web
 from tests.resilience.scripted_app import App
@@ -22,13 +23,13 @@ def annotated(text):
 def mount_secrets(pod, secrets, folder):
     """Write the files that the kubelet would, and return the sidecar's spec once it has read them."""
     container = pod["spec"]["initContainers"][0]
-    mounted = [each["name"] for each in container["volumeMounts"] if each["mountPath"] == sidecar.HEADER_FOLDER]
+    mounted = [each["name"] for each in container["volumeMounts"] if each["mountPath"] == HEADER_FOLDER]
     for volume in (each for each in pod["spec"]["volumes"] if each["name"] in mounted):
         for source in (each["secret"] for each in volume["projected"]["sources"]):
             for item in (each for each in source["items"] if each["key"] in secrets.get(source["name"], ())):
                 (folder / item["path"]).write_bytes(secrets[source["name"]][item["key"]])
     spec = next(each["value"] for each in container["env"] if each["name"] == "SPEC")
-    return sidecar.add_secret_headers(sidecar.decode_spec(spec), str(folder))
+    return add_secret_headers(decode_spec(spec), str(folder))
 
 
 @pytest.mark.parametrize(

@@ -9,12 +9,12 @@ import socket
 import ssl
 import sys
 from contextlib import asynccontextmanager, closing, suppress
-from pathlib import Path
 
 import pytest
 
-from simian_army.resilience import sidecar
-from simian_army.resilience.sidecar import (
+from simian_army.resilience.harness.client import Client
+from simian_army.resilience.harness.kernel_tables import KernelTables
+from simian_army.resilience.harness.messages import (
     CLOSED,
     CONNECT,
     FAIL_OVER,
@@ -26,11 +26,11 @@ from simian_army.resilience.sidecar import (
     TIMEOUT,
     TRUNCATED,
     UNFINISHED,
-    Client,
     Forward,
-    Proxy,
     Spec,
 )
+from simian_army.resilience.harness.proxy import Proxy, can_drop_packets
+from simian_army.resilience.kubernetes.harness_command import harness_command
 from tests.cluster.policy import needs
 from tools.cluster.trust import Authority
 
@@ -91,11 +91,13 @@ async def error_of(port, **options):
 
 
 def test_program_runs_on_a_stock_image():
-    source = Path(sidecar.__file__).read_text()
+    source = "\n".join(harness_command()[4::2])
     nodes = list(ast.walk(ast.parse(source, feature_version=(3, 9))))
     modules = [alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names]
     modules += [node.module for node in nodes if isinstance(node, ast.ImportFrom)]
-    assert {module.partition(".")[0] for module in modules} <= sys.stdlib_module_names
+    assert {
+        module.partition(".")[0] for module in modules if not module.startswith("simian_army.resilience.harness")
+    } <= sys.stdlib_module_names
     assert "$" not in source
 
 
@@ -159,7 +161,7 @@ def test_network_tables_give_refusals_and_outside_peers(tmp_path):
     ]
     (tmp_path / "tcp").write_text("\n".join(rows))
     (tmp_path / "tcp6").write_text("0: 0000000000000000FFFF00000500C80A:D004 0000000000000000FFFF00000900600A:1538 01")
-    tables, missing = sidecar.KernelTables(str(tmp_path), [9100]), sidecar.KernelTables(str(tmp_path / "missing"))
+    tables, missing = KernelTables(str(tmp_path), [9100]), KernelTables(str(tmp_path / "missing"))
     is_open = {("10.96.0.7", 6379): True, ("10.96.0.8", 80): False, ("10.96.0.9", 5432): True}
     assert (tables.refusals(), tables.peers()) == (37, is_open)
     assert (missing.refusals(), missing.peers()) == (-1, {})
@@ -256,7 +258,7 @@ async def test_name_that_leads_back_to_the_proxy_is_unreachable(closed_port):
 
 @in_event_loop
 async def test_failover_leaves_old_connections_unacknowledged(closed_port):
-    if not sidecar.can_drop_packets():
+    if not can_drop_packets():
         needs("this kernel cannot imitate a dead host")
     async with forwarding(closed_port) as (proxy, lost):
         reader, writer = await asyncio.open_connection(HOST, closed_port)

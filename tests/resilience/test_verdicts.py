@@ -3,12 +3,12 @@
 import pytest
 
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN
+from simian_army.resilience.harness.messages import CLOSED, CONNECT, REFUSED, RESET, TRUNCATED, WAITING, Request
 from simian_army.resilience.observations import Shutdown
 from simian_army.resilience.outage import Outage, Period
 from simian_army.resilience.plan import Dependency
 from simian_army.resilience.replica import HookFailure, Termination
 from simian_army.resilience.runner import judge
-from simian_army.resilience.sidecar import CLOSED, CONNECT, REFUSED, RESET, TRUNCATED, WAITING, Request
 from simian_army.resilience.traffic import Route
 
 DROPS, HOOK, IN_FLIGHT = "drops-requests-on-shutdown", "prestop-hook-fails", "cuts-requests-in-flight"

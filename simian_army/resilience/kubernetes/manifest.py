@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
-from importlib.resources import files
 from typing import Any
 
 from simian_army.core.model import Json
@@ -13,15 +12,16 @@ from simian_army.core.resilience import SIDECAR, STEP, ResilienceSettings
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import containers_of
+from simian_army.resilience.harness.messages import HEADER_FOLDER, Forward, Spec, Step, encode
 from simian_army.resilience.kubernetes.dependencies import Redirect
 from simian_army.resilience.kubernetes.downward_api import keep_label_values
 from simian_army.resilience.kubernetes.endpoint import RequestTarget, used_ports
+from simian_army.resilience.kubernetes.harness_command import PYTHON, harness_command
 from simian_army.resilience.kubernetes.isolation import Isolation
 from simian_army.resilience.kubernetes.likeness import Likeness
 from simian_army.resilience.kubernetes.scheduling import relax_anti_affinity
 from simian_army.resilience.kubernetes.secret_headers import volume_source
 from simian_army.resilience.kubernetes.telemetry import tag_telemetry
-from simian_army.resilience.sidecar import HEADER_FOLDER, Forward, Spec, Step, encode
 
 GATE = "simian-army.io/never-ready"
 LOOPBACK = "127.0.1.1"
@@ -152,14 +152,13 @@ class PodDesign(Value):
         secret = [each.name for each in target.secret_headers]
         spec = Spec(target.endpoint.port, target.heads, target.tls, timeout, forwards, self.watches_connections, secret)
         mounts = {SIDECAR: f"/{SIDECAR}", **({_HEADERS: HEADER_FOLDER} if secret else {})}
-        python = ["python3", "-I", "-S", "-c"]
         # The kubelet starts the next container when this hook returns, so the application never sees a closed port.
-        hook = {"lifecycle": {"postStart": {"exec": {"command": [*python, _WAIT_FOR_SIDECAR]}}}}
+        hook = {"lifecycle": {"postStart": {"exec": {"command": [*PYTHON, _WAIT_FOR_SIDECAR]}}}}
         return {
             "name": SIDECAR,
             "image": self.settings.image,
             "restartPolicy": "Always",
-            "command": [*python, files("simian_army.resilience").joinpath("sidecar.py").read_text("utf-8")],
+            "command": harness_command(),
             "env": [
                 {"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
                 {"name": "STEP_FILE", "value": f"/{SIDECAR}/step"},

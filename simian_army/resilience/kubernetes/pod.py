@@ -14,10 +14,10 @@ from simian_army.core.text import one_line
 from simian_army.core.threads import start_thread
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import waiting_reason
+from simian_army.resilience.harness.messages import TICK, Step, encode
 from simian_army.resilience.kubernetes import pod_status
 from simian_army.resilience.kubernetes.lifecycle import REPORTING_DELAY, grace_of, lifecycle_of
 from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Restart, Termination
-from simian_army.resilience.sidecar import TICK, Step, encode
 
 EVENTS_EVERY = 2.0  # seconds
 SILENCE = 30.0

@@ -8,7 +8,10 @@ from collections.abc import AsyncIterator, Callable
 from msgspec import Struct
 
 from simian_army.core.values import Value
-from simian_army.resilience import sidecar
+from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.client import Client
+from simian_army.resilience.harness.messages import CONNECT, Spec
+from simian_army.resilience.harness.proxy import Proxy
 from simian_army.resilience.local.addresses import LOOPBACK
 
 _PORT_POLL = 0.1
@@ -49,12 +52,12 @@ class Prober(Struct):
         """Follow the readiness probe. Without one, the process is ready once its port is open."""
         if probe is None:
             await self.watch_port()
-            self.is_ready, self.first_ready = True, sidecar.now()
+            self.is_ready, self.first_ready = True, clock.now()
             return
         async for failures in self._failures(probe):
             self.is_ready = not failures or (self.is_ready and failures < probe.failure_threshold)
             if self.is_ready and not self.first_ready:
-                self.first_ready = sidecar.now()
+                self.first_ready = clock.now()
 
     async def watch_liveness(self, probe: Probe, *, has_startup_probe: bool) -> None:
         """Follow the liveness probe. With a startup probe, failures count only after a first success."""
@@ -67,23 +70,23 @@ class Prober(Struct):
 
     async def watch_port(self) -> None:
         """Return once the port accepts a connection."""
-        client = sidecar.Client(LOOPBACK, sidecar.Spec(self.port), sidecar.Proxy(()))
-        while not await _succeeds(client, sidecar.CONNECT):  # noqa: ASYNC110 - there is no event for this
+        client = Client(LOOPBACK, Spec(self.port), Proxy(()))
+        while not await _succeeds(client, CONNECT):  # noqa: ASYNC110 - there is no event for this
             await asyncio.sleep(_PORT_POLL)
         self.is_listening = True
 
     async def _failures(self, probe: Probe) -> AsyncIterator[int]:
         """Probe once in every period, and yield how many times in a row that has failed."""
-        spec = sidecar.Spec(self.port, [self.head(probe.path)], timeout=probe.timeout)
-        client, failures, began = sidecar.Client(LOOPBACK, spec, sidecar.Proxy(())), 0, sidecar.now()
+        spec = Spec(self.port, [self.head(probe.path)], timeout=probe.timeout)
+        client, failures, began = Client(LOOPBACK, spec, Proxy(())), 0, clock.now()
         while True:
-            await asyncio.sleep(began + probe.period - sidecar.now())
-            began = sidecar.now()
+            await asyncio.sleep(began + probe.period - clock.now())
+            began = clock.now()
             failures = 0 if await _succeeds(client, 0) else failures + 1
             yield failures
 
 
-async def _succeeds(client: sidecar.Client, route: int) -> bool:
+async def _succeeds(client: Client, route: int) -> bool:
     client.start(route)
     await asyncio.gather(*client.pending)
     return not client.finished.pop().has_failed

@@ -21,12 +21,13 @@ from simian_army.core.resilience import Progress
 from simian_army.core.threads import in_background
 from simian_army.core.values import Value
 from simian_army.resilience.fixes import Fix, NoLivenessProbes, StartupProbe
+from simian_army.resilience.harness.messages import FORWARD, TICK, Forward, Spec, Step, encode
+from simian_army.resilience.harness.sidecar import Sidecar
 from simian_army.resilience.local.addresses import LOOPBACK
 from simian_army.resilience.local.planning import LocalPlan
 from simian_army.resilience.local.probes import Prober
 from simian_army.resilience.local.process import Exit, Process
 from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Restart, Setup, Termination
-from simian_army.resilience.sidecar import FORWARD, TICK, Forward, Sidecar, Spec, Step, encode
 
 CONTAINER = "app"
 """The name under which the checks know the process."""

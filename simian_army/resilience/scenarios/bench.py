@@ -10,10 +10,10 @@ from simian_army.core.resilience import DEPENDENCY
 from simian_army.core.values import replace
 from simian_army.resilience.discovery import Peer
 from simian_army.resilience.fixes import Fix
+from simian_army.resilience.harness.messages import CONNECT, FORWARD, UNFINISHED, Request, Step
 from simian_army.resilience.outage import Period
 from simian_army.resilience.plan import Plan
 from simian_army.resilience.replica import NotTested, Replica, Replicas, Setup
-from simian_army.resilience.sidecar import CONNECT, FORWARD, UNFINISHED, Request, Step
 from simian_army.resilience.traffic import ENOUGH, Route, failed_share, finished, usual_error
 
 RATE = 20

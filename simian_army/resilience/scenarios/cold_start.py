@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 from simian_army.core.resilience import AtStart
 from simian_army.core.values import replace
+from simian_army.resilience.harness.messages import REFUSE, Step
 from simian_army.resilience.outage import ColdStart, Outage, Period
 from simian_army.resilience.replica import Replica
 from simian_army.resilience.scenarios.bench import START_LIMIT, Bench, traffic
 from simian_army.resilience.scenarios.periods import LONGEST_WINDOW, OUTAGE, SETTLE, explained_restart, hold
-from simian_army.resilience.sidecar import REFUSE, Step
 from simian_army.resilience.traffic import Route
 
 

@@ -12,13 +12,13 @@ from msgspec import Struct
 
 from simian_army.core.values import replace
 from simian_army.resilience.fixes import Fix, NoLivenessProbes
+from simian_army.resilience.harness.messages import CLOSED, FAIL_OVER, FORWARD, HANG, REFUSE, Request, Step
 from simian_army.resilience.outage import SLOW, STALLED, Outage, Period, ProbeRestart
 from simian_army.resilience.plan import Dependency
 from simian_army.resilience.replica import NotTested, Replica
 from simian_army.resilience.scenarios.bench import Bench, traffic
 from simian_army.resilience.scenarios.cold_start import start_in_outage
 from simian_army.resilience.scenarios.periods import LONGEST_WINDOW, OUTAGE, SETTLE, hold
-from simian_army.resilience.sidecar import CLOSED, FAIL_OVER, FORWARD, HANG, REFUSE, Request, Step
 from simian_army.resilience.traffic import BASELINE, ENOUGH, Route, finished
 
 CONNECT_LIMIT = 10.0
@@ -116,7 +116,7 @@ class _Stages(Struct):
         if reason := self.outage.no_route:
             self._skip("failover", reason)
             return
-        if not self.replica.tick.can_fail_over:
+        if FAIL_OVER in self.replica.tick.unsupported:
             self._skip("failover", "this node's kernel does not let the sidecar imitate a dead host")
             return
         self._announce("fails over")

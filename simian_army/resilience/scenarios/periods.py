@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from simian_army.core.values import replace
+from simian_army.resilience.harness.messages import Step
 from simian_army.resilience.outage import Period
 from simian_army.resilience.replica import NotTested, Replica, Restart
-from simian_army.resilience.sidecar import Step
 
 OUTAGE = 45.0
 """The shortest refusal. Clients that give up after their last retry often retry for 20 to 40 s."""

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 from simian_army.core.values import replace
 from simian_army.resilience.fixes import LongerGracePeriod
+from simian_army.resilience.harness.messages import LAST_CALL, Step
 from simian_army.resilience.observations import LONG_ENOUGH, Shutdown
 from simian_army.resilience.replica import NotTested, Replica
 from simian_army.resilience.scenarios.bench import RATE, Bench, traffic
 from simian_army.resilience.scenarios.periods import SETTLE, hold
-from simian_army.resilience.sidecar import LAST_CALL, Step
 from simian_army.resilience.traffic import finished
 
 LONGEST_EXIT = 60

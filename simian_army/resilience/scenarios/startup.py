@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simian_army.resilience.fixes import StartupProbe
+from simian_army.resilience.harness.messages import UNFINISHED
 from simian_army.resilience.observations import Startup
 from simian_army.resilience.scenarios.bench import Bench, KilledWhileStarting
-from simian_army.resilience.sidecar import UNFINISHED
 from simian_army.resilience.traffic import finished
 
 

@@ -4,7 +4,7 @@ import asyncio
 from contextlib import closing
 from unittest.mock import patch
 
-from simian_army.resilience import sidecar
+from simian_army.resilience.harness import clock
 from simian_army.resilience.local.probes import Probe, Prober
 from tests.resilience.virtual_time import VirtualLoop
 
@@ -19,7 +19,7 @@ def probe(statuses, watch):
             times.append(round(loop.unix_time() - began))
             writer.write(b"HTTP/1.0 %d X\r\n\r\n" % left.pop(0))
 
-    with closing(VirtualLoop()) as loop, patch.object(sidecar, "now", loop.unix_time):
+    with closing(VirtualLoop()) as loop, patch.object(clock, "now", loop.unix_time):
         with closing(loop.run_until_complete(asyncio.start_server(answer, "127.0.0.1", 0))) as server:
             prober = Prober(server.sockets[0].getsockname()[1], lambda path: f"GET {path} HTTP/1.1\r\n\r\n")
             began, _task = loop.unix_time(), loop.create_task(watch(prober))

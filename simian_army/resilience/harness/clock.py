@@ -1,0 +1,10 @@
+"""The harness's clock. Call it as ``clock.now()``, so that a simulation can replace it."""
+
+from __future__ import annotations
+
+import time
+
+
+def now() -> float:
+    """Return the current time on the node. The kubelet uses the same clock for timestamps in the pod's status."""
+    return round(time.time(), 3)  # noqa: TID251 - the harness cannot import the project's clock

@@ -1,0 +1,54 @@
+"""The entry point of the sidecar container."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import os
+import signal
+import socket
+
+from simian_army.resilience.harness.kernel_tables import KernelTables
+from simian_army.resilience.harness.messages import (
+    HEADER_FOLDER,
+    READY_SOCKET,
+    Spec,
+    decode_spec,
+)
+from simian_army.resilience.harness.sidecar import Sidecar
+
+_LONGEST_HEADER = 16_384
+
+
+def main() -> None:
+    """Run the sidecar that the environment describes, until shortly after SIGTERM."""
+    asyncio.run(_run())
+
+
+def add_secret_headers(spec: Spec, folder: str) -> Spec:
+    """Add each header whose file in ``folder`` holds one line of printable ASCII to the requests."""
+    lines = {}
+    for name in spec.secret_headers:
+        with contextlib.suppress(OSError, ValueError), open(f"{folder}/{name}", encoding="ascii") as file:  # noqa: PTH123
+            value = file.read(_LONGEST_HEADER + 1)
+            if len(value) <= _LONGEST_HEADER and (value := value.strip()) and value.isprintable():
+                lines[name] = f"{name}: {value}\r\n"
+    requests = [head.removesuffix("\r\n") + "".join(lines.values()) + "\r\n" for head in spec.requests]
+    return spec._replace(requests=requests, secret_headers=[name for name in spec.secret_headers if name not in lines])
+
+
+async def _run() -> None:
+    def read_step() -> str:
+        with open(os.environ["STEP_FILE"], encoding="utf-8") as file:  # noqa: PTH123 - pathlib costs memory
+            return file.read()
+
+    emit = functools.partial(print, flush=True)
+    spec = add_secret_headers(decode_spec(os.environ["SPEC"]), HEADER_FOLDER)
+    sidecar = Sidecar(os.environ["POD_IP"], spec, read_step, emit, KernelTables(served=[spec.port]))
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, sidecar.stop)
+    await sidecar.follow_step()
+    with socket.socket(socket.AF_UNIX) as ready:
+        ready.bind(READY_SOCKET)
+        ready.listen()
+        await sidecar.run()

@@ -1,0 +1,155 @@
+"""Carry out a scenario's steps with the client and the proxy, and report the measurements."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Callable, Sequence
+
+from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.client import Client
+from simian_army.resilience.harness.kernel_tables import KernelTables
+from simian_army.resilience.harness.messages import (
+    CONNECT,
+    FAIL_OVER,
+    LAST_CALL,
+    LINGER,
+    REFUSE,
+    TICK,
+    UNREACHABLE,
+    WAITING,
+    Network,
+    Spec,
+    Step,
+    Tick,
+)
+from simian_army.resilience.harness.proxy import Proxy, can_drop_packets
+
+_DNS_PORT, _MAX_PEERS = 53, 50
+
+
+class Sidecar:
+    """Carries out the steps of a scenario and reports the measurements.
+
+    ``read_step`` returns the current ``Step`` as JSON. ``emit`` receives each ``Tick`` as a line of JSON.
+    ``tables`` are only meaningful where the application and the sidecar have a network namespace to themselves.
+    """
+
+    def __init__(
+        self,
+        host: str,
+        spec: Spec,
+        read_step: Callable[[], str],
+        emit: Callable[[str], None],
+        tables: KernelTables | None = None,
+    ) -> None:
+        self.proxy = Proxy(spec.forwards)
+        self.client = Client(host, spec, self.proxy)
+        self.read_step, self.emit, self.tables = read_step, emit, tables
+        self.step, self.step_began, self.stops_at = Step(number=-1), 0.0, float("inf")
+        self.network, self.speaks_http, self.last_start = Network(), -1, 0.0
+        self.unsupported: Sequence[str] = [FAIL_OVER, UNREACHABLE] if spec.forwards and not can_drop_packets() else []
+        self.tasks: list[asyncio.Task[None]] = []
+
+    def stop(self) -> None:
+        """Make ``run`` return after ``LINGER`` more seconds."""
+        self.stops_at = min(self.stops_at, clock.now() + LINGER)
+
+    async def run(self) -> None:
+        """Follow the steps and emit measurements until ``stop`` is called."""
+        number = 0
+        try:
+            while clock.now() < self.stops_at:
+                is_new = await self.follow_step()
+                if self.tables and (is_new or number % 4 == 0):
+                    is_watching = self.client.spec.watches_connections and not self.step.number
+                    is_due = number % (8 if is_watching else 40) == 0
+                    # An idle step has time for the slow table.
+                    self._update_network(self.tables, with_peers=is_due or (is_new and not self.step.rate))
+                number += 1
+                self.emit(json.dumps(self._tick(number), separators=(",", ":")))
+                await asyncio.sleep(TICK)
+        finally:
+            for task in self.tasks:
+                task.cancel()
+            self.client.cancel()
+            await self.proxy.switch(REFUSE)
+
+    async def follow_step(self) -> bool:
+        """Begin the current step, and return True, unless it has already begun."""
+        try:
+            step = Step(**json.loads(self.read_step()))
+        except (OSError, TypeError, ValueError):  # the kubelet is replacing the file
+            return False
+        if step.number == self.step.number:
+            return False
+        for task in self.tasks:
+            task.cancel()
+        if step.abandons:
+            self.client.cancel()
+        self.step, self.step_began, self.client.endless = step, clock.now(), step.endless
+        await self.proxy.switch(step.mode)
+        lasting = [asyncio.ensure_future(self.client.keep_alive(route, 1 / step.rate)) for route in step.keep_alive]
+        jobs = [self._send_requests(step)] if any(step.limits) else []
+        jobs += [self._open_connections(step, lasting)] if step.connects else []
+        jobs += [self._detect_http()] if step.detects_http else []
+        self.tasks = [*lasting, *map(asyncio.ensure_future, jobs)]
+        return True
+
+    def _seconds_left(self) -> float:
+        return self.step_began + self.step.seconds - clock.now() if self.step.seconds else float("inf")
+
+    async def _send_requests(self, step: Step) -> None:
+        """Start requests at the step's rate. The routes take turns, except for those that are at their limit."""
+        routes = [route for route, limit in enumerate(step.limits) if limit]
+        await asyncio.sleep(self.last_start + 1 / step.rate - clock.now())
+        while (left := self._seconds_left()) > 0:
+            for route in routes:
+                is_patient = step.patience and self.client.in_flight(route, clock.now() - step.patience[route])
+                if not is_patient and self.client.in_flight(route) < step.limits[route] + (left < LAST_CALL):
+                    self.client.start(route)
+                    self.last_start = clock.now()
+                    routes.append(routes.pop(routes.index(route)))
+                    break
+            await asyncio.sleep(1 / step.rate)
+
+    async def _open_connections(self, step: Step, lasting: Sequence[asyncio.Task[None]]) -> None:
+        """Open connections during the step, and afterwards to see if a persistent one outlasts the listener."""
+        refusals = self.client.refusals
+        while self._seconds_left() > 0 or (self.client.refusals == refusals and not all(t.done() for t in lasting)):
+            if not self.client.in_flight(CONNECT):
+                self.client.start(CONNECT)
+            await asyncio.sleep(1 / step.rate)
+
+    async def _detect_http(self) -> None:
+        self.speaks_http = int(await self.client.detect_http())
+
+    def _update_network(self, tables: KernelTables, *, with_peers: bool) -> None:
+        refusals, peers = tables.refusals(), tables.peers() if with_peers else dict.fromkeys(self.network.peers, True)
+        if refusals >= 0:
+            refusals = max(0, refusals - self.client.refusals - self.proxy.unreachable)
+        direct = sorted(peer for peer in peers if peer not in self.proxy.upstreams)
+        contacted = dict.fromkeys((*self.network.contacted, *(peer for peer in direct if peer[1] != _DNS_PORT)))
+        self.network = Network(
+            refusals, [peer for peer in direct if peers[peer]][:_MAX_PEERS], [*contacted][:_MAX_PEERS]
+        )
+
+    def _tick(self, number: int) -> Tick:
+        client, proxy = self.client, self.proxy
+        finished, client.finished = client.finished, []
+        return Tick(
+            number=number,
+            time=clock.now(),
+            step=self.step.number,
+            step_began=self.step_began,
+            requests=finished,
+            waiting=[attempt.result(WAITING) for task, attempt in client.pending.items() if not task.done()],
+            calls=proxy.calls,
+            opened=proxy.opened,
+            open=len(proxy.connections),
+            unreachable=proxy.unreachable,
+            network=self.network,
+            speaks_http=self.speaks_http,
+            unsupported=self.unsupported,
+            missing_headers=client.spec.secret_headers,
+        )

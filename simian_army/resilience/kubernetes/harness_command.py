@@ -1,0 +1,28 @@
+"""The command that runs the harness on a stock Python image. Anyone who audits the pod can read its source."""
+
+from __future__ import annotations
+
+from importlib.resources import files
+
+PYTHON = ("python3", "-I", "-S", "-c")
+
+_PACKAGE = "simian_army.resilience.harness"
+_MODULES = ("clock", "messages", "proxy", "client", "kernel_tables", "sidecar", "main")
+"""Each module comes after those that it imports."""
+
+_LOADER = f"""import sys, types
+package = sys.modules["{_PACKAGE}"] = types.ModuleType("{_PACKAGE}")
+for name, source in zip(sys.argv[1::2], sys.argv[2::2]):
+    module = types.ModuleType("{_PACKAGE}." + name)
+    sys.modules[module.__name__] = vars(package)[name] = module
+    exec(compile(source, name + ".py", "exec"), vars(module))
+package.main.main()
+"""
+
+
+def harness_command() -> list[str]:
+    """Return the command: a loader, followed by the name and the source of each module."""
+    command = [*PYTHON, _LOADER]
+    for name in _MODULES:
+        command += [name, files(_PACKAGE).joinpath(f"{name}.py").read_text("utf-8")]
+    return command
