@@ -13,6 +13,7 @@ from simian_army.core.errors import ParameterError
 from simian_army.core.kubernetes_rules import is_quantity, parse_quantity
 from simian_army.core.resilience import SHORTEST_TIME_LIMIT, SIDECAR_LIMITS, SIDECAR_REQUESTS, ResilienceSettings
 from simian_army.core.text import quoted
+from simian_army.core.values import replace
 
 _DEFAULT = ResilienceSettings()
 _SECOND = timedelta(seconds=1)
@@ -53,6 +54,20 @@ class ResilienceSection(Section):
         ge=5 * _SECOND,
         le=timedelta(minutes=30),
         description="How long requests are allowed to keep failing after a dependency becomes available again.",
+    )
+    outage: Duration | None = Field(
+        default=None,
+        ge=_SECOND,
+        le=timedelta(minutes=30),
+        description="How long a dependency refuses connections. By default it is 45 s, or longer if the workload's "
+        "probes need more time to react. Some clients give up only after two minutes.",
+    )
+    burst: int = Field(
+        default=_DEFAULT.burst,
+        ge=0,
+        le=500,
+        description="Maximum number of concurrent requests that fill a connection pool before a dependency fails; 0 "
+        "disables the burst. Unless you set this key, a `rate` or `outstanding` that you set also limits the burst.",
     )
     rate: float = Field(
         default=_DEFAULT.rate, ge=1, le=100, description="Maximum requests per second in a dependency test."
@@ -109,6 +124,20 @@ class ResilienceSection(Section):
     def base_time_limit(self) -> timedelta:
         """The time limit of one workload's tests until their plan is known."""
         return self.timeout or SHORTEST_TIME_LIMIT
+
+    @property
+    def burst_rate(self) -> float | None:
+        """The maximum requests per second in a burst, or None if there is no limit."""
+        return self.rate if self._limits_burst("rate") else None
+
+    def as_settings(self) -> ResilienceSettings:
+        """Return the settings for a test, with the burst reduced to the limits that the user has set."""
+        burst = min(self.burst, self.outstanding) if self._limits_burst("outstanding") else self.burst
+        return replace(self.as_value(ResilienceSettings), burst=burst)
+
+    def _limits_burst(self, key: str) -> bool:
+        # A limit in the file may protect a real dependency, even if it equals the default.
+        return key in self.model_fields_set and "burst" not in self.model_fields_set
 
     @model_validator(mode="after")
     def _check_exemptions(self) -> ResilienceSection:

@@ -9,7 +9,6 @@ from simian_army.config.plugin_checks import configured_faults, fault_names, mar
 from simian_army.core.errors import UsageError
 from simian_army.core.label_selectors import query_keys
 from simian_army.core.ports.kubernetes import ProxyPodSettings
-from simian_army.core.resilience import ResilienceSettings
 from simian_army.core.targets import CALENDAR, HALT
 from simian_army.platforms.kubernetes.permissions import needs_of
 from simian_army.platforms.kubernetes.settings import (
@@ -61,7 +60,7 @@ def cluster_settings(loaded: LoadedConfig, url: str = "", home: str | None = Non
         search_configmaps=kubernetes.search_configmaps,
         own_defaults=ObjectDefaults(kubernetes.labels, kubernetes.annotations, kubernetes.proxy_pods.pull_secrets),
         proxy_pods=kubernetes.proxy_pods.as_value(ProxyPodSettings),
-        resilience=settings.resilience.as_value(ResilienceSettings),
+        resilience=settings.resilience.as_settings(),
         marked=markable_kinds(settings, KUBERNETES),
         webhooks=settings.safety.protect_webhooks,
         pressure=any(probe.kind == "node_pressure" for probe in settings.safety.probes),

@@ -39,6 +39,7 @@ from simian_army.cli.common.process_options import (
     Readiness,
     StopSignal,
     is_command,
+    parse_outage,
 )
 from simian_army.cli.common.process_run import run_process_tests
 from simian_army.cli.common.requested_run import save_reports
@@ -131,6 +132,15 @@ def test(
             help="How long a pod must keep serving after its deletion. Defaults to 2, or to resilience.drain.",
         ),
     ] = None,
+    outage: Annotated[
+        str | None,
+        typer.Option(
+            "--outage",
+            metavar="DURATION",
+            help="How long a dependency refuses connections, such as 180 (seconds) or 3m. Defaults to at least 45 s, "
+            "or to resilience.outage.",
+        ),
+    ] = None,
     image: Annotated[
         str, typer.Option("--image", metavar="IMAGE", help="Without a configuration: the sidecar's Python image.")
     ] = "",
@@ -188,6 +198,7 @@ def test(
             readiness=readiness,
             stop_signal=stop_signal,
             exempt=exempt or (),
+            outage=parse_outage(outage),
         )
         run = partial(run_process_tests, local, config, as_paths(report), dry_run=dry_run, as_json=as_json)
         return _exit_code(run, strictness)
@@ -201,6 +212,7 @@ def test(
         "dependencies": dependency,
         "optional": optional,
         "required": required,
+        "outage": parse_outage(outage),
     }
     params = {name: value for name, value in given.items() if value} | ({} if drain is None else {"drain": drain})
     for problem in pick("fault", TEST_POD).options.find_param_problems(TEST_POD, params):

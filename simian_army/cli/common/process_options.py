@@ -6,7 +6,7 @@ import os
 import signal
 import sys
 from collections.abc import Mapping, Sequence
-from datetime import date
+from datetime import date, timedelta
 from pathlib import Path
 from shutil import which
 from typing import Annotated, Any
@@ -33,6 +33,7 @@ from simian_army.resilience.local.probes import Probe
 from simian_army.resilience.local.service import KIND, SCOPE, Service
 from simian_army.resilience.plan import Need
 from simian_army.resilience.registry import all_checks
+from simian_army.scheduler.windows import parse_duration
 
 Arguments = Annotated[list[str] | None, typer.Argument(metavar="[ARGS]...", help="The arguments of COMMAND.")]
 Liveness = Annotated[
@@ -59,6 +60,7 @@ _FOR_BOTH = frozenset(
         "optional",
         "required",
         "only",
+        "outage",
         "config",
         "dry_run",
         "report",
@@ -81,6 +83,7 @@ class ProcessOptions(Value):
     readiness: str
     stop_signal: str
     exempt: Sequence[str]
+    outage: float | None = None
 
     def service(self) -> Service:
         """Return the service to test.
@@ -108,6 +111,8 @@ class ProcessOptions(Value):
             ConfigError: the configuration's ``resilience`` section is invalid.
         """
         settings = _read_settings(config) if config != DEFAULT_CONFIG or config.exists() else ResilienceSettings()
+        if self.outage is not None:
+            settings = replace(settings, outage=timedelta(seconds=self.outage))
         target = Target(SCOPE, KIND.lower(), service.name, service.name, SCOPE, "", None, {})
         annotations = {f"{PREFIX}{name}": text for name, _, text in (each.partition("=") for each in self.exempt)}
         for problem in exemptions_on(replace(target, facts={ANNOTATIONS: annotations}), all_checks())[1]:
@@ -156,6 +161,24 @@ def is_command(context: typer.Context, words: Sequence[str]) -> bool:
     return found
 
 
+def parse_outage(text: str | None) -> float | None:
+    """Return the value of ``--outage`` in seconds, or None if the option was not given.
+
+    Raises:
+        UsageError: the value is neither a number nor a duration, or is out of range.
+    """
+    if text is None:
+        return None
+    try:
+        seconds = float(text) if text[-1:].isdigit() else parse_duration(text).total_seconds()
+    except ValueError as error:
+        raise UsageError(
+            f"--outage {quoted(text)} is not valid; use seconds or a duration, such as 180 or 3m"
+        ) from error
+    _check_params(outage=seconds)
+    return seconds
+
+
 def _check_params(**params: Any) -> None:
     for problem in pick("fault", TEST_POD).options.find_param_problems(TEST_POD, params):
         raise UsageError(problem.text)
@@ -172,7 +195,7 @@ def _read_settings(config: Path) -> ResilienceSettings:
     """Read only the ``resilience`` section. The rest may refer to secrets that a pull request's job does not have."""
     values, lines, _ = read_keys(config)
     try:
-        return read_section(ResilienceSection, values.get("resilience") or {}).as_value(ResilienceSettings)
+        return read_section(ResilienceSection, values.get("resilience") or {}).as_settings()
     except LocatedError as error:
         found = [(f"resilience.{key}".rstrip("."), message, hint) for key, message, hint in error.found]
         raise ConfigError(list(locate(LocatedError(found), config, lines))) from error

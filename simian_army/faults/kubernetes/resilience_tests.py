@@ -86,6 +86,7 @@ class ResilienceTests(KubernetesFault):
             example=["Authorization=test-login/token"],
         ),
         "drain": Param(float, "replaces the setting `resilience.drain`", least=1, most=120, unit="seconds"),
+        "outage": Param(float, "replaces the setting `resilience.outage`", least=1, most=1800, unit="seconds"),
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "optional": Param(list[str], "dependencies that the workload should work without, each as HOST or HOST:PORT"),
         "required": Param(list[str], "dependencies that the workload is meant to need, each as HOST or HOST:PORT"),
