@@ -40,7 +40,6 @@ def measure(by_hand: Fleet) -> int:
     cost, baseline = compare_with_lists(by_hand.command("conform"), by_hand.environment, ROUNDS, DEPLOYMENTS, PODS)
     figures = (
         Figure("time", cost.seconds / baseline.seconds, "x the official client", limit=0.5, target=0.25),
-        Figure("time", cost.seconds, "s", target=5),
         Figure("peak memory", cost.megabytes, "MB", limit=150, target=250),
     )
     return report_figures(figures)

@@ -63,7 +63,6 @@ def measure(by_hand: Fleet, events: int) -> int:
         raise SystemExit(f"nothing was measured: {tested} workloads are tested, and the ledger has {events} events")
     figures = (
         Figure("time", cost.seconds / baseline.seconds, "x the official client", limit=1, target=0.5),
-        Figure("time", cost.seconds, "s", target=3),
         Figure("peak memory", cost.megabytes, "MB", limit=150, target=200),
     )
     return report_figures(figures)
