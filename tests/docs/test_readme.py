@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs import guides
 from tests.e2e.sandbox import started
 from tests.stories.shop import EVICT_PODS, Shop, open_shop
 from tools.cluster import build
@@ -83,6 +84,14 @@ def test_the_first_run_changes_nothing(shop: Shop) -> None:
     assert shop.writes() == []
 
 
+def test_the_configuration_plans_evictions(shop: Shop) -> None:
+    env = {"KUBECONFIG": str(guides.name_contexts(shop.folder, {CONTEXT: shop}))}
+    typed("simian init --context my-context", shop.folder, **env)
+    (configuration,) = re.findall(r"```yaml\n(.*?)```", README, re.DOTALL)
+    shop.config.write_text(configuration)
+    assert "pod shop/web-" in typed("simian plan --days 7", shop.folder, **env)
+
+
 def test_the_local_test_needs_no_configuration(tmp_path: Path) -> None:
     (command,) = (each for each in COMMANDS if each.startswith("simian test --port"))
     options = shlex.split(command.partition(" -- ")[0])[1:]
@@ -125,10 +134,10 @@ def test_make_demo() -> None:
 
 
 def test_sandbox_command_works(tmp_path: Path) -> None:
-    command = ".venv/bin/simian sandbox"
+    command = "simian sandbox"
     assert command in COMMANDS
     (tmp_path / ".venv").symlink_to(BIN.parent)
-    with started(command, tmp_path) as sandbox:
+    with started(f".venv/bin/{command}", tmp_path) as sandbox:
         assert "pod shop/web-" in sandbox.paste(*sandbox.printed("why")).stdout
         assert sandbox.interrupt() == 0
 
