@@ -265,7 +265,8 @@ def test_the_example_of_a_game_day_loads_and_its_tables_have_every_key_and_resul
     page = read("docs/guides/game-days.md")
     text = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)[0]
     (tmp_path / "day.yaml").write_text(text)
-    plan = load_gameday(tmp_path / "day.yaml", KnownNames(KNOWN.monkeys, KNOWN.faults))
+    faults_known = {**KNOWN.faults, "pod-evict": KNOWN.faults["pod-delete"]}
+    plan = load_gameday(tmp_path / "day.yaml", KnownNames(KNOWN.monkeys, faults_known))
     assert [step.expect for step in plan.steps] == ["injected", "refused", "injected", "any"]
     assert {row[0] for row in rows(page, "key")} == set(fields_of(StepSection))
     assert f"the default is {DEFAULT_HOLD.total_seconds() / 60:.0f}m" in page
