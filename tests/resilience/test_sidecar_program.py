@@ -29,7 +29,7 @@ from simian_army.resilience.harness.messages import (
     Forward,
     Spec,
 )
-from simian_army.resilience.harness.proxy import Proxy, can_drop_packets
+from simian_army.resilience.harness.proxy import Proxy, unsupported_modes
 from simian_army.resilience.kubernetes.harness_command import harness_command
 from tests.cluster.policy import needs
 from tools.cluster.trust import Authority
@@ -238,7 +238,7 @@ async def test_hang_closes_only_the_dependencys_side(closed_port):
             calls = [asyncio.ensure_future(call(b"ping")) for call in (old, new)]
             finished, _ = await asyncio.wait(calls, timeout=0.2)
             assert not finished
-            while len(proxy.connections) < 2:  # noqa: ASYNC110 - the proxy has no event for this
+            while len(proxy.broken) < 2:  # noqa: ASYNC110 - the proxy has no event for this
                 await asyncio.sleep(0.01)
             await proxy.switch(FORWARD)
             errors = await asyncio.gather(*calls, return_exceptions=True)
@@ -258,7 +258,7 @@ async def test_name_that_leads_back_to_the_proxy_is_unreachable(closed_port):
 
 @in_event_loop
 async def test_failover_leaves_old_connections_unacknowledged(closed_port):
-    if not can_drop_packets():
+    if unsupported_modes([Forward(HOST, 0, HOST, 0)]):
         needs("this kernel cannot imitate a dead host")
     async with forwarding(closed_port) as (proxy, lost):
         reader, writer = await asyncio.open_connection(HOST, closed_port)

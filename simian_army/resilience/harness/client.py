@@ -16,7 +16,6 @@ from simian_army.resilience.harness.messages import (
     NOT_HTTP,
     REFUSED,
     RESET,
-    STREAM_SAMPLE,
     TIMEOUT,
     TRUNCATED,
     UNFINISHED,
@@ -24,22 +23,36 @@ from simian_army.resilience.harness.messages import (
     Spec,
 )
 from simian_army.resilience.harness.proxy import Proxy
+from simian_army.resilience.harness.response import Response
 
-_TimeoutError = asyncio.TimeoutError  # not the built-in TimeoutError before Python 3.11
 
-
-class _Attempt:
-    """A request in flight, and what is known about its response so far."""
+class Attempt:
+    """A request in flight."""
 
     def __init__(self, route: int, position: int, proxy: Proxy) -> None:
-        self.start, self.route, self.position = clock.now(), route, position
-        self.proxy, self.calls, self.opened = proxy, proxy.calls, proxy.opened
-        self.status, self.closes, self.has_length = 0, False, True
+        proxy.count_unread()
+        self.start = clock.now()
+        self.route = route
+        self.response = Response()
+        self._position = position
+        self._proxy = proxy
+        self._calls_before = proxy.calls
+        self._opened_before = proxy.opened
 
     def result(self, error: str) -> Request:
-        calls, opened = self.proxy.calls - self.calls, self.proxy.opened - self.opened
+        """Return the measurements up to now."""
         return Request(
-            self.start, clock.now(), self.route, self.status, error, calls, opened, self.position, self.closes
+            start=self.start,
+            end=clock.now(),
+            route=self.route,
+            status=self.response.status,
+            error=error,
+            calls=self._proxy.calls - self._calls_before,
+            connections=self._proxy.opened - self._opened_before,
+            position=self._position,
+            closes=self.response.closes,
+            unframed=self.response.unframed,
+            location=self.response.public_location,
         )
 
 
@@ -47,18 +60,30 @@ class Client:
     """Sends requests to the application, and follows each response to the end of its body."""
 
     def __init__(self, host: str, spec: Spec, proxy: Proxy) -> None:
-        self.host, self.spec, self.proxy, self.tls = host, spec, proxy, spec.tls
-        self.has_responded, self.refusals = False, 0
+        self.host = host
+        self.spec = spec
+        self.proxy = proxy
+        self.tls = spec.tls
+        self.has_responded = False
+        self.refusals = 0
+        self.last_start = 0.0
         self.endless: Sequence[int] = ()
         self.finished: list[Request] = []
-        self.pending: dict[asyncio.Task[None], _Attempt] = {}
+        self.pending: dict[asyncio.Task[Request], Attempt] = {}
 
-    def start(self, route: int) -> None:
+    def start(self, route: int) -> asyncio.Task[Request]:
         """Send one request on a new connection, in a background task."""
-        attempt = _Attempt(route, 0, self.proxy)
-        task = asyncio.ensure_future(self._measure(attempt))
+        attempt = Attempt(route, 0, self.proxy)
+        if route != CONNECT:
+            self.last_start = attempt.start
+        task = asyncio.create_task(self._measure(attempt))
         self.pending[task] = attempt
-        task.add_done_callback(self.pending.pop)
+        task.add_done_callback(self._forget)
+        return task
+
+    def concurrency(self) -> int:
+        """Return how many requests are in flight on new connections, across all routes."""
+        return len(self.pending) - self.in_flight(CONNECT)
 
     def in_flight(self, route: int, since: float = 0.0) -> int:
         """Return how many of a route's requests on new connections began after ``since``, and have not finished."""
@@ -68,6 +93,7 @@ class Client:
         """Cancel the requests in flight, and leave them out of the measurements."""
         for task in self.pending:
             task.cancel()
+        self.pending.clear()
 
     async def keep_alive(self, route: int, interval: float) -> None:
         """Keep a persistent connection busy, and replace it when it ends, until the server keeps none alive."""
@@ -90,19 +116,29 @@ class Client:
             errors.append(await self._error_of(send(tls=True), 1))
         return "" in errors
 
-    async def _measure(self, attempt: _Attempt) -> None:
+    def _forget(self, task: asyncio.Task[Request]) -> None:
+        self.pending.pop(task, None)
+
+    def _record(self, attempt: Attempt, error: str) -> Request:
+        self.proxy.count_unread()
+        self.finished.append(attempt.result(error))
+        return self.finished[-1]
+
+    async def _measure(self, attempt: Attempt) -> Request:
         error = await self._send_once(attempt, tls=self.tls)
         # Nothing in a manifest has to say that a port serves HTTPS, but this is how such ports respond to plain HTTP.
-        may_be_tls = error in (RESET, CLOSED, NOT_HTTP) or attempt.status == 400
+        may_be_tls = error in (RESET, CLOSED, NOT_HTTP) or attempt.response.status == 400
         if may_be_tls and attempt.route != CONNECT and not (self.has_responded or self.tls):
-            over_tls = _Attempt(attempt.route, 0, self.proxy)
+            over_tls = Attempt(attempt.route, 0, self.proxy)
             if not await self._send_once(over_tls, tls=True):
-                self.tls, attempt, error = True, over_tls, ""
-        request = attempt.result(error)
+                self.tls = True
+                attempt.response = over_tls.response
+                error = ""
+        request = self._record(attempt, error)
         self.has_responded = self.has_responded or (attempt.route != CONNECT and not request.has_failed)
-        self.finished.append(request)
+        return request
 
-    async def _send_once(self, attempt: _Attempt, *, tls: bool) -> str:
+    async def _send_once(self, attempt: Attempt, *, tls: bool) -> str:
         is_request = attempt.route != CONNECT
 
         async def send() -> None:
@@ -117,16 +153,16 @@ class Client:
         """Send requests on one connection until it ends. Return how many it was good for, by the server's promise."""
         try:
             reader, writer = await asyncio.wait_for(self._open(tls=self.tls), CONNECT_TIMEOUT)
-        except (OSError, _TimeoutError):
+        except (OSError, clock.Timeout):
             return 0
         position = 1
         with contextlib.closing(writer):
             while True:
-                attempt = _Attempt(route, position, self.proxy)
+                attempt = Attempt(route, position, self.proxy)
                 error = await self._error_of(self._exchange(attempt, reader, writer), self.spec.timeout)
-                self.finished.append(attempt.result(_in_body(attempt, error)))
+                self._record(attempt, _in_body(attempt, error))
                 await asyncio.sleep(max(0.0, attempt.start + interval - clock.now()))
-                if error or attempt.closes:
+                if error or attempt.response.closes:
                     return position
                 position += 1
                 if reader.at_eof() or reader.exception():  # closed while it was idle, which harms no request
@@ -143,27 +179,9 @@ class Client:
             self.refusals += 1
             raise
 
-    async def _exchange(self, attempt: _Attempt, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _exchange(self, attempt: Attempt, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(self.spec.requests[attempt.route].encode())
-        version, headers = b"", dict[bytes, bytes]()
-        while attempt.status < 200:  # skips interim responses, such as 103 Early Hints
-            if await reader.readexactly(5) != b"HTTP/":
-                raise ValueError
-            status_line, *lines = (await reader.readuntil(b"\r\n\r\n")).lower().split(b"\r\n")
-            version, attempt.status = status_line[:3], int(status_line.partition(b" ")[2][:3])
-            headers = {name: value.strip() for name, _, value in (line.partition(b":") for line in lines)}
-        is_chunked, connection = b"chunked" in headers.get(b"transfer-encoding", b""), headers.get(b"connection", b"")
-        length = b"0" if attempt.status in (204, 304) else None if is_chunked else headers.get(b"content-length")
-        attempt.has_length = length is not None
-        attempt.closes = b"close" in connection or (version == b"1.0" and b"keep-alive" not in connection)
-        attempt.closes = attempt.closes or not (attempt.has_length or is_chunked)
-        if length is not None:
-            await _skip(reader, int(length))
-        elif attempt.route in self.endless:
-            with contextlib.suppress(_TimeoutError):
-                await asyncio.wait_for(_skip_stream(reader, is_chunked=is_chunked), STREAM_SAMPLE)
-        else:
-            await _skip_stream(reader, is_chunked=is_chunked)
+        await attempt.response.read(reader, is_endless=attempt.route in self.endless)
 
     @staticmethod
     async def _error_of(exchange: Awaitable[None], seconds: float) -> str:
@@ -171,7 +189,7 @@ class Client:
             await asyncio.wait_for(exchange, seconds)
         except ConnectionRefusedError:
             return REFUSED
-        except _TimeoutError:
+        except clock.Timeout:
             return TIMEOUT
         except EOFError:
             return CLOSED
@@ -182,28 +200,11 @@ class Client:
         return ""
 
 
-def _in_body(attempt: _Attempt, error: str) -> str:
+def _in_body(attempt: Attempt, error: str) -> str:
     """Return the more precise error for a response that had already begun."""
-    if attempt.status and error in (CLOSED, RESET):
+    if attempt.response.status and error in (CLOSED, RESET):
         return TRUNCATED
-    return UNFINISHED if error == TIMEOUT and not attempt.has_length else error
-
-
-async def _skip(reader: asyncio.StreamReader, size: int) -> None:
-    while size > 0:
-        size -= len(await reader.readexactly(min(size, 65536)))
-
-
-async def _skip_stream(reader: asyncio.StreamReader, *, is_chunked: bool) -> None:
-    """Read a body of unknown length to its end: the last chunk and any trailers, or the end of the connection."""
-    if not is_chunked:
-        while await reader.read(65536):
-            pass
-        return
-    while size := int((await reader.readuntil(b"\n")).partition(b";")[0], 16):
-        await _skip(reader, size + 2)
-    while (await reader.readuntil(b"\n")).strip():
-        pass
+    return UNFINISHED if error == TIMEOUT and not attempt.response.has_length else error
 
 
 @functools.cache

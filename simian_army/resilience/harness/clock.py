@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
+
+Timeout = asyncio.TimeoutError
+"""What ``asyncio.wait_for`` raises. Before Python 3.11, this is not the built-in ``TimeoutError``."""
 
 
 def now() -> float:

@@ -3,143 +3,219 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import functools
 import ipaddress
 import socket
-import struct
-import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
+from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.connection import Connection
+from simian_army.resilience.harness.dead_host import can_silence_connection, can_silence_listener, drop_packets
 from simian_army.resilience.harness.messages import (
     CONNECT_TIMEOUT,
     FAIL_OVER,
     FORWARD,
     HANG,
     REFUSE,
+    UNREACHABLE,
     Forward,
 )
 
-_IP_MINTTL = 21
-_TimeoutError = asyncio.TimeoutError  # not the built-in TimeoutError before Python 3.11
+MAX_HALF_CLOSED = 64
+"""How many frozen connections stay open after the application has closed its side.
+
+A frozen server never completes the close, and some clients wait for that. But a client that keeps retrying must not use
+up our file descriptors, of which macOS allows 256.
+"""
+
+_OPEN, _CLOSED, _SILENT = "open", "closed", "silent"
+
+
+class Behaviour(NamedTuple):
+    """What a mode does.
+
+    - ``old``, ``new``: how it breaks existing connections, and those accepted later. With None, they work.
+    - ``listener``: whether attempts to connect are accepted, refused or left unanswered.
+    - ``self_tests``: these must pass for the address family, or else the mode is unsupported.
+    """
+
+    old: Callable[[Connection], None] | None = None
+    new: Callable[[Connection], None] | None = None
+    listener: str = _OPEN
+    self_tests: Sequence[Callable[[socket.AddressFamily], bool]] = ()
+
+
+BEHAVIOURS = {
+    FORWARD: Behaviour(),
+    REFUSE: Behaviour(old=Connection.reset, new=Connection.reset, listener=_CLOSED),
+    HANG: Behaviour(old=Connection.freeze, new=Connection.freeze),
+    FAIL_OVER: Behaviour(old=Connection.silence, self_tests=[can_silence_connection]),
+    UNREACHABLE: Behaviour(
+        old=Connection.silence,
+        new=Connection.silence,
+        listener=_SILENT,
+        self_tests=[can_silence_connection, can_silence_listener],
+    ),
+}
+
+
+def unsupported_modes(forwards: Sequence[Forward]) -> list[str]:
+    """Return the modes that this kernel cannot imitate on the forwards' addresses."""
+    families = {_family(forward.address) for forward in forwards}
+    return [
+        mode
+        for mode, behaviour in BEHAVIOURS.items()
+        if not all(test(family) for test in behaviour.self_tests for family in families)
+    ]
 
 
 class Proxy:
-    """Forwards, refuses or stalls the application's connections to one dependency, or lets them go dead."""
+    """Forwards or breaks the application's connections to one dependency.
+
+    - ``calls``, ``opened``, ``unreachable``: see ``Tick``.
+    - ``working``, ``peak``: the connections that are being relayed, and their highest number.
+    - ``own_ports``, ``failed_attempts``: the local ports of the proxy's attempts to connect, and how many have failed.
+    """
 
     def __init__(self, forwards: Sequence[Forward]) -> None:
-        self.forwards, self.mode = forwards, REFUSE
-        self.calls = self.opened = self.unreachable = 0
-        self.servers: list[asyncio.Server] = []
-        self.connections: dict[asyncio.StreamWriter, asyncio.StreamWriter | None] = {}
-        self.stalled: set[asyncio.StreamWriter] = set()
-        self.upstreams: set[tuple[str, int]] = set()
+        self.forwards = forwards
+        self.mode = REFUSE
+        self.calls = self.opened = self.unreachable = self.failed_attempts = self.peak = 0
+        self.working: dict[Connection, asyncio.Task[None]] = {}
+        self.broken: list[Connection] = []
+        self.own_ports: set[int] = set()
+        self._delay = 0.0
+        self._servers: list[asyncio.Server] = []
 
     async def switch(self, mode: str) -> None:
-        """Change how connections are handled, including those that are already open."""
+        """Change how connections are handled. Those that the previous mode broke are reset."""
         if mode == self.mode:
             return
         self.mode = mode
-        for application, dependency in list(self.connections.items()):
-            is_working = dependency and application not in self.stalled
-            if not (mode == FORWARD and is_working):  # such as one that was opened after a failover
-                self._break(application, dependency)
-        while mode == REFUSE and self.servers:
-            self.servers.pop().close()
-        if mode != REFUSE and not self.servers:
+        behaviour = BEHAVIOURS[mode]
+        self._silence_listeners()  # first, because a client may reconnect immediately after a reset
+        self.reset_broken()
+        while behaviour.old and self.working:
+            connection, relay = self.working.popitem()
+            relay.cancel()
+            behaviour.old(connection)
+            self.broken.append(connection)
+        if behaviour.listener == _CLOSED:
+            while self._servers:
+                self._servers.pop().close()
+        elif not self._servers:
             for forward in self.forwards:
-                serve = functools.partial(self._serve, forward)
-                self.servers.append(await asyncio.start_server(serve, forward.address, forward.port))
+                accept = functools.partial(self._accept, forward)
+                self._servers.append(await asyncio.start_server(accept, forward.address, forward.port))
+                self._silence_listeners()
 
-    def _break(self, application: asyncio.StreamWriter, dependency: asyncio.StreamWriter | None) -> None:
-        self.stalled.add(application)
-        if dependency:  # in every failure, so that the dependency releases this connection's locks
-            dependency.transport.abort()
-        if self.mode == FAIL_OVER:
-            _drop_packets(application.get_extra_info("socket"))
-        elif self.mode != HANG:
-            _reset(application)
+    def reset_broken(self) -> None:
+        """Reset the frozen and dead connections, so that the application notices."""
+        self.count_unread()
+        while self.broken:
+            self.broken.pop().reset()
 
-    async def _serve(self, forward: Forward, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.opened, self.calls = self.opened + 1, self.calls + 1
-        self.connections[writer] = None
+    def set_delay(self, seconds: float) -> None:
+        """Delay the dependency's replies, including those that are already waiting."""
+        self._delay = seconds
+        for connection in self.working:
+            connection.replies.set_delay(seconds)
+
+    def is_busy(self) -> bool:
+        """Return whether a working connection is in use."""
+        return any(connection.is_busy() for connection in self.working)
+
+    def count_unread(self) -> None:
+        """Bring ``calls`` up to date. Frozen connections are not read, so no event announces their data."""
+        for connection in self.broken:
+            connection.count_unread()
+
+    def release_ended(self) -> None:
+        """Close the oldest of the broken connections that the application has closed."""
+        if len(self.broken) > MAX_HALF_CLOSED:
+            ended = [connection for connection in self.broken if connection.has_ended()]
+            for connection in ended[:-MAX_HALF_CLOSED]:
+                connection.reset()
+                self.broken.remove(connection)
+
+    def _silence_listeners(self) -> None:
+        for server in self._servers:
+            for listener in server.sockets:
+                drop_packets(listener, enabled=BEHAVIOURS[self.mode].listener == _SILENT)
+
+    def _count_call(self) -> None:
+        self.calls += 1
+
+    async def _accept(self, forward: Forward, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        # A plain callback would run before the transport starts reading, when Python 3.9 ignores pause_reading().
+        self.opened += 1
+        self._count_call()
+        connection = Connection(reader, writer, self._count_call)
+        if break_connection := BEHAVIOURS[self.mode].new:
+            break_connection(connection)
+            self.broken.append(connection)
+        else:
+            connection.replies.set_delay(self._delay)
+            self.working[connection] = asyncio.create_task(self._relay(connection, forward))
+            self.peak = max(self.peak, len(self.working))
+
+    async def _relay(self, connection: Connection, forward: Forward) -> None:
         try:
-            if self.mode in (FORWARD, FAIL_OVER):
-                await self._forward(forward, reader, writer)
-            while self.mode != REFUSE and await reader.read(65536):
-                self.calls += 1
+            replies, dependency = await self._connect(forward)
+            if connection in self.working:
+                await connection.relay(replies, dependency)
+            else:  # before Python 3.12, wait_for() can swallow a cancellation
+                dependency.close()
         except OSError:
-            _reset(writer)
+            if connection in self.working:
+                connection.reset()
+        except asyncio.CancelledError:
+            if connection in self.working:  # the event loop is shutting down
+                connection.reset()
+            raise
         finally:
-            del self.connections[writer]
-            self.stalled.discard(writer)
-            writer.close()
-
-    async def _forward(self, forward: Forward, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        try:
-            responses, dependency = await asyncio.wait_for(self._connect(forward), CONNECT_TIMEOUT)
-        except (OSError, _TimeoutError) as error:
-            self.unreachable += 1
-            raise ConnectionError from error
-        self.connections[writer] = dependency
-        try:
-            if writer not in self.stalled:
-                await asyncio.gather(self._copy(reader, dependency, writer), self._copy(responses, writer, writer))
-        finally:
-            dependency.close()
-
-    async def _copy(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, own: asyncio.StreamWriter) -> None:
-        """Copy one direction of the application's connection ``own``, until it ends or is stalled."""
-        try:
-            while data := await source.read(65536):
-                self.calls += sink is not own
-                if own in self.stalled:
-                    return
-                sink.write(data)
-                await sink.drain()
-            if own not in self.stalled:
-                sink.write_eof()
-        except OSError:
-            if own not in self.stalled:  # the application must not see that the dependency's side is closed
-                raise
+            self.working.pop(connection, None)
 
     async def _connect(self, forward: Forward) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        host, port = forward.to_host, forward.to_port
-        try:
-            ipaddress.ip_address(host)
-        except ValueError:
-            found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-            host = min((str(entry[4][0]) for entry in found), key=lambda text: ipaddress.ip_address(text).version)
-        if (host, port) == (forward.address, forward.port):
-            raise ConnectionError("the dependency's host name resolves to the sidecar itself")
-        self.upstreams.add((host, port))
-        return await asyncio.open_connection(host, port)
-
-
-def _reset(writer: asyncio.StreamWriter) -> None:
-    """Close a connection with a TCP reset, as the host of a crashed server does."""
-    with contextlib.suppress(OSError):
-        writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    writer.transport.abort()
-
-
-def _drop_packets(connection: socket.socket) -> None:
-    """Make the kernel discard a connection's incoming packets without acknowledging them, as a dead host does."""
-    with contextlib.suppress(OSError):
-        connection.setsockopt(socket.IPPROTO_IP, _IP_MINTTL, 255)  # loopback packets have a TTL of 64
-
-
-def can_drop_packets() -> bool:
-    """Return whether ``_drop_packets`` has its effect here. Some sandboxes accept the option and ignore it."""
-    if not sys.platform.startswith("linux"):
-        return False
-    with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", 0)) as server:
-        with socket.create_connection(server.getsockname(), 1) as client, server.accept()[0] as accepted:
-            _drop_packets(accepted)
-            client.send(b"?")
-            accepted.settimeout(0.05)
+        """Connect to the first of the dependency's addresses that accepts the connection."""
+        for address in await _resolve(forward.to_host):
+            if (address, forward.to_port) == (forward.address, forward.port):  # the proxy itself
+                continue
             try:
-                accepted.recv(1)
-            except socket.timeout:  # noqa: UP041 - not the built-in TimeoutError before Python 3.10
-                return True
-    return False
+                return await asyncio.wait_for(self._open(address, forward.to_port), CONNECT_TIMEOUT)
+            except (OSError, clock.Timeout):
+                self.failed_attempts += 1
+        self.unreachable += 1
+        raise ConnectionError
+
+    async def _open(self, address: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        upstream = socket.socket(_family(address), socket.SOCK_STREAM, socket.IPPROTO_TCP)
+        try:
+            upstream.settimeout(0)
+            # Only the local port identifies our socket, because a CNI such as Cilium rewrites the destination. Linux
+            # prefers odd ports for bind() and even ones for connect(), so the application does not reuse ours.
+            upstream.bind(("", 0))
+            self.own_ports.add(upstream.getsockname()[1])
+            await asyncio.get_running_loop().sock_connect(upstream, (address, port))
+        except BaseException:
+            upstream.close()
+            raise
+        return await asyncio.open_connection(sock=upstream)
+
+
+async def _resolve(host: str) -> list[str]:
+    """Return a host's addresses, IPv4 first, or none if the lookup fails."""
+    try:
+        return [str(ipaddress.ip_address(host))]
+    except ValueError:
+        lookup = asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    try:
+        found = await asyncio.wait_for(lookup, CONNECT_TIMEOUT)
+    except (OSError, UnicodeError, clock.Timeout):
+        return []
+    return sorted(dict.fromkeys(str(entry[4][0]) for entry in found), key=_family)
+
+
+def _family(address: str) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in address else socket.AF_INET

@@ -7,25 +7,26 @@ import json
 from collections.abc import Callable, Sequence
 
 from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.burst import BurstSender
 from simian_army.resilience.harness.client import Client
 from simian_army.resilience.harness.kernel_tables import KernelTables
 from simian_army.resilience.harness.messages import (
     CONNECT,
-    FAIL_OVER,
     LAST_CALL,
     LINGER,
     REFUSE,
     TICK,
-    UNREACHABLE,
     WAITING,
     Network,
     Spec,
     Step,
     Tick,
 )
-from simian_army.resilience.harness.proxy import Proxy, can_drop_packets
+from simian_army.resilience.harness.proxy import Proxy, unsupported_modes
 
-_DNS_PORT, _MAX_PEERS = 53, 50
+_DNS_PORT = 53
+_MAX_PEERS = 50
+"""Every tick repeats the peers, so a crawler must not fill the pod's log with them."""
 
 
 class Sidecar:
@@ -45,10 +46,19 @@ class Sidecar:
     ) -> None:
         self.proxy = Proxy(spec.forwards)
         self.client = Client(host, spec, self.proxy)
-        self.read_step, self.emit, self.tables = read_step, emit, tables
-        self.step, self.step_began, self.stops_at = Step(number=-1), 0.0, float("inf")
-        self.network, self.speaks_http, self.last_start = Network(), -1, 0.0
-        self.unsupported: Sequence[str] = [FAIL_OVER, UNREACHABLE] if spec.forwards and not can_drop_packets() else []
+        self.burst = BurstSender(self.client, self.proxy)
+        self.read_step = read_step
+        self.emit = emit
+        self.tables = tables
+        if tables:
+            tables.own_ports = self.proxy.own_ports
+        self.step = Step(number=-1)
+        self.step_began = self.traffic_began = 0.0
+        self.stops_at = float("inf")
+        self.network = Network()
+        self.has_busy_peer = False
+        self.speaks_http = -1
+        self.unsupported: Sequence[str] = unsupported_modes(spec.forwards)
         self.tasks: list[asyncio.Task[None]] = []
 
     def stop(self) -> None:
@@ -66,6 +76,10 @@ class Sidecar:
                     is_due = number % (8 if is_watching else 40) == 0
                     # An idle step has time for the slow table.
                     self._update_network(self.tables, with_peers=is_due or (is_new and not self.step.rate))
+                    self.has_busy_peer = self.tables.is_busy()
+                self.proxy.count_unread()
+                self.proxy.release_ended()
+                self.burst.update_peak()
                 number += 1
                 self.emit(json.dumps(self._tick(number), separators=(",", ":")))
                 await asyncio.sleep(TICK)
@@ -87,28 +101,44 @@ class Sidecar:
             task.cancel()
         if step.abandons:
             self.client.cancel()
-        self.step, self.step_began, self.client.endless = step, clock.now(), step.endless
+        self.step = step
+        self.step_began = clock.now()
+        self.client.endless = step.endless
+        if step.resets:
+            self.proxy.reset_broken()
         await self.proxy.switch(step.mode)
+        self.proxy.set_delay(step.delay)
+        if step.burst:
+            self.burst = BurstSender(self.client, self.proxy)
+            self.tasks = [asyncio.create_task(self._send_burst(step))]
+        else:
+            self._start_traffic(step)
+        return True
+
+    async def _send_burst(self, step: Step) -> None:
+        await self.burst.send(step)
+        self._start_traffic(step)
+
+    def _start_traffic(self, step: Step) -> None:
+        self.traffic_began = clock.now()
         lasting = [asyncio.ensure_future(self.client.keep_alive(route, 1 / step.rate)) for route in step.keep_alive]
-        jobs = [self._send_requests(step)] if any(step.limits) else []
+        jobs = [self._send_requests(step)] if step.rate and any(step.limits) else []
         jobs += [self._open_connections(step, lasting)] if step.connects else []
         jobs += [self._detect_http()] if step.detects_http else []
         self.tasks = [*lasting, *map(asyncio.ensure_future, jobs)]
-        return True
 
     def _seconds_left(self) -> float:
-        return self.step_began + self.step.seconds - clock.now() if self.step.seconds else float("inf")
+        return self.traffic_began + self.step.seconds - clock.now() if self.step.seconds else float("inf")
 
     async def _send_requests(self, step: Step) -> None:
         """Start requests at the step's rate. The routes take turns, except for those that are at their limit."""
         routes = [route for route, limit in enumerate(step.limits) if limit]
-        await asyncio.sleep(self.last_start + 1 / step.rate - clock.now())
+        await asyncio.sleep(self.client.last_start + 1 / step.rate - clock.now())
         while (left := self._seconds_left()) > 0:
             for route in routes:
                 is_patient = step.patience and self.client.in_flight(route, clock.now() - step.patience[route])
                 if not is_patient and self.client.in_flight(route) < step.limits[route] + (left < LAST_CALL):
                     self.client.start(route)
-                    self.last_start = clock.now()
                     routes.append(routes.pop(routes.index(route)))
                     break
             await asyncio.sleep(1 / step.rate)
@@ -125,13 +155,17 @@ class Sidecar:
         self.speaks_http = int(await self.client.detect_http())
 
     def _update_network(self, tables: KernelTables, *, with_peers: bool) -> None:
-        refusals, peers = tables.refusals(), tables.peers() if with_peers else dict.fromkeys(self.network.peers, True)
+        refusals = tables.refusals()
         if refusals >= 0:
-            refusals = max(0, refusals - self.client.refusals - self.proxy.unreachable)
-        direct = sorted(peer for peer in peers if peer not in self.proxy.upstreams)
-        contacted = dict.fromkeys((*self.network.contacted, *(peer for peer in direct if peer[1] != _DNS_PORT)))
+            refusals = max(0, refusals - self.client.refusals - self.proxy.failed_attempts)
+        is_open = tables.peers() if with_peers else dict.fromkeys(self.network.peers, True)
+        peers = sorted(is_open)
+        contacted = dict.fromkeys((*self.network.contacted, *(peer for peer in peers if peer[1] != _DNS_PORT)))
         self.network = Network(
-            refusals, [peer for peer in direct if peers[peer]][:_MAX_PEERS], [*contacted][:_MAX_PEERS]
+            refusals=refusals,
+            peers=[peer for peer in peers if is_open[peer]][:_MAX_PEERS],
+            contacted=list(contacted)[:_MAX_PEERS],
+            sees_closed=tables.sees_closed,
         )
 
     def _tick(self, number: int) -> Tick:
@@ -146,10 +180,12 @@ class Sidecar:
             waiting=[attempt.result(WAITING) for task, attempt in client.pending.items() if not task.done()],
             calls=proxy.calls,
             opened=proxy.opened,
-            open=len(proxy.connections),
+            open=len(proxy.working),
             unreachable=proxy.unreachable,
             network=self.network,
             speaks_http=self.speaks_http,
             unsupported=self.unsupported,
             missing_headers=client.spec.secret_headers,
+            burst=self.burst.progress,
+            is_busy=self.has_busy_peer or proxy.is_busy(),
         )

@@ -7,7 +7,19 @@ from importlib.resources import files
 PYTHON = ("python3", "-I", "-S", "-c")
 
 _PACKAGE = "simian_army.resilience.harness"
-_MODULES = ("clock", "messages", "proxy", "client", "kernel_tables", "sidecar", "main")
+_MODULES = (
+    "clock",
+    "messages",
+    "dead_host",
+    "connection",
+    "proxy",
+    "response",
+    "client",
+    "burst",
+    "kernel_tables",
+    "sidecar",
+    "main",
+)
 """Each module comes after those that it imports."""
 
 _LOADER = f"""import sys, types

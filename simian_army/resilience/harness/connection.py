@@ -1,0 +1,166 @@
+"""One connection from the application to the proxy: how it is relayed, and the ways in which it can break."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import fcntl
+import select
+import socket
+import struct
+import termios
+from collections import deque
+from collections.abc import Callable
+
+from simian_army.resilience.harness import clock
+from simian_army.resilience.harness.dead_host import drop_packets
+from simian_army.resilience.harness.messages import BUSY_WINDOW
+
+_CHUNK = 65_536
+_MAX_HELD = 65_536
+"""How many bytes of delayed replies stop further reading, so that a whole pool's replies fit in the sidecar."""
+
+_HANG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # only Linux has the former
+
+
+class Connection:
+    """A connection that the proxy has accepted. ``count_call`` is called whenever the application writes to it."""
+
+    def __init__(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, count_call: Callable[[], None]
+    ) -> None:
+        self.replies = DelayLine(writer)
+        self._reader = reader
+        self._writer = writer
+        self._socket = writer.get_extra_info("socket")
+        self._count_call = count_call
+        self._last_data = clock.now()
+        self._awaits_reply = False
+        self._unread = 0
+
+    async def relay(self, replies: asyncio.StreamReader, dependency: asyncio.StreamWriter) -> None:
+        """Copy data in both directions until both have ended. If cancelled, close only the dependency's side."""
+        copies = [asyncio.create_task(self._copy_calls(dependency)), asyncio.create_task(self._copy_replies(replies))]
+        try:
+            await asyncio.gather(*copies)
+        except BaseException:
+            for copy in copies:
+                copy.cancel()
+            dependency.transport.abort()  # in every failure, so that the dependency releases this connection's locks
+            raise
+        dependency.close()
+        self._writer.close()
+
+    def is_busy(self) -> bool:
+        """Return whether the application awaits a reply, or the connection has carried data recently."""
+        return self._awaits_reply or bool(self.replies.size) or clock.now() - self._last_data < BUSY_WINDOW
+
+    def freeze(self) -> None:
+        """Stop reading and writing, as a frozen server does. The kernel acknowledges data until its buffer is full."""
+        self.replies.discard()
+        self._writer.transport.pause_reading()  # type: ignore[attr-defined]
+
+    def silence(self) -> None:
+        """Stop acknowledging packets too, as a dead host does."""
+        self.freeze()
+        drop_packets(self._socket)
+
+    def reset(self) -> None:
+        """Close the connection with a TCP reset, as the host of a crashed server does."""
+        self.replies.discard()
+        with contextlib.suppress(OSError):
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        if not self._writer.is_closing():
+            self._writer.transport.abort()
+
+    def count_unread(self) -> None:
+        """Count a call if more data has arrived on a broken connection, without reading that data."""
+        if self._writer.is_closing():
+            return
+        with contextlib.suppress(OSError):
+            (unread,) = struct.unpack("i", fcntl.ioctl(self._socket, termios.FIONREAD, bytes(4)))
+            if unread > self._unread:
+                self._unread = unread
+                self._count_call()
+
+    def has_ended(self) -> bool:
+        """Return whether the application has closed its side, even if data is still unread."""
+        if self._writer.is_closing():
+            return True
+        poller = select.poll()
+        poller.register(self._socket, _HANG_UP)
+        return bool(poller.poll(0))
+
+    async def _copy_calls(self, dependency: asyncio.StreamWriter) -> None:
+        while data := await self._reader.read(_CHUNK):
+            self._count_call()
+            self._last_data = clock.now()
+            self._awaits_reply = True
+            dependency.write(data)
+            await dependency.drain()
+        dependency.write_eof()
+
+    async def _copy_replies(self, replies: asyncio.StreamReader) -> None:
+        is_backlog = False
+        while data := await replies.read(_CHUNK):
+            self._last_data = clock.now()
+            # The rest of a large reply has already waited in the kernel, and must not be delayed a second time.
+            is_backlog = is_backlog and not self._awaits_reply
+            self._awaits_reply = False
+            self.replies.add(data, arrived=0.0 if is_backlog else self._last_data)
+            if self.replies.size >= _MAX_HELD:
+                is_backlog = True
+                await self.replies.wait_until_empty()
+            await self._writer.drain()
+        self._awaits_reply = False
+        await self.replies.wait_until_empty()
+        self._writer.write_eof()
+
+
+class DelayLine:
+    """Writes each chunk a fixed time after it arrived, in order. ``size`` is the number of bytes that are waiting."""
+
+    def __init__(self, writer: asyncio.StreamWriter) -> None:
+        self.size = 0
+        self._writer = writer
+        self._delay = 0.0
+        self._chunks: deque[tuple[float, bytes]] = deque()
+        self._timer: asyncio.TimerHandle | None = None
+        self._emptied = asyncio.Event()
+
+    def set_delay(self, seconds: float) -> None:
+        """Change the delay, including that of the chunks that are waiting."""
+        self._delay = seconds
+        self._deliver()
+
+    def add(self, data: bytes, arrived: float) -> None:
+        """Write a chunk when it is due."""
+        self._chunks.append((arrived, data))
+        self.size += len(data)
+        self._deliver()
+
+    def discard(self) -> None:
+        """Drop the chunks that are waiting."""
+        self._chunks.clear()
+        self.size = 0
+
+    async def wait_until_empty(self) -> None:
+        """Return once every chunk has been written."""
+        if self._chunks:
+            self._emptied.clear()
+            await self._emptied.wait()
+
+    def _deliver(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+        while self._chunks:
+            arrived, data = self._chunks[0]
+            left = round(arrived + self._delay - clock.now(), 3)  # the clock counts whole milliseconds
+            if left > 0:
+                self._timer = asyncio.get_running_loop().call_later(left, self._deliver)
+                return
+            self._chunks.popleft()
+            self.size -= len(data)
+            if not self._writer.is_closing():
+                self._writer.write(data)
+        self._emptied.set()
