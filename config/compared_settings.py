@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from simian_army.agent.compared_settings import ComparedSettings
 from simian_army.core.resilience import ResilienceSettings
+from simian_army.core.values import replace
 
 if TYPE_CHECKING:
     from simian_army.config.load import LoadedConfig
@@ -36,9 +37,8 @@ def compared_settings(loaded: LoadedConfig, *, dry_run: bool = False) -> Compare
     given = settings.given_values()
     compared: dict[str, Any] = {key: given.get(key) for key in ("safety", "calendars", "timezone")}
     compared["monkeys"] = sorted(given.get("monkeys", ()), key=itemgetter("name"))
-    if (
-        settings.resilience.as_value(ResilienceSettings) != ResilienceSettings()
-    ):  # omit the defaults, so that the digests still match those of older agents
+    # Omit the defaults, even if the file repeats them, so that the digests still match those of older agents.
+    if replace(settings.resilience.as_settings(), burst_rate=None) != ResilienceSettings():
         compared["resilience"] = given["resilience"]
     for name, platform in settings.platforms.given.items():
         compared |= {f"platforms.{name}.{key}": getattr(platform, key) for key in PLACES[name]}

@@ -25,7 +25,7 @@ from simian_army.platforms.kubernetes.platform import Kubernetes
 from simian_army.platforms.kubernetes.subjects import subject_facts
 from simian_army.platforms.kubernetes.workload_annotation import ChangedSpec, ChangesSpec, annotate_workload
 from simian_army.results.coverage import MAX_AGE
-from simian_army.results.published import ANNOTATION, write_summary
+from simian_army.results.published import ANNOTATION, Summary, parse_summary, write_summary
 from simian_army.results.record import read_record
 
 Outcome: TypeAlias = Literal["published", "stopped", "forbidden", "changes spec", "changed spec", "unknown", "failed"]
@@ -68,10 +68,23 @@ def _publish(context: Context, workload: Target, report: ResilienceReport, time:
             cluster = kubernetes_of(connected.platforms)
             if cluster is None or PLATFORM in connected.servers:  # an embedded cluster ends with its connection
                 return None
-            _write(cluster, workload, report, time)
+            summary = _write(cluster, workload, report, time)
     except SimianError as error:
         return _explain(context, name, error)
-    return Publication("published", f"Published a summary for your team in the annotation {ANNOTATION} of {name}.")
+    message = f"Published a summary for your team in the annotation {ANNOTATION} of {name}."
+    if summary and (still_open := _passed_but_open(summary, report)):
+        message += (
+            f" It still lists {', '.join(still_open)}, which an earlier test found on other routes or under other "
+            "conditions."
+        )
+    return Publication("published", message)
+
+
+def _passed_but_open(summary: Summary, report: ResilienceReport) -> list[str]:
+    """Return the listed weaknesses that this run has passed. If a colleague found them, the ledger may lack them."""
+    passed = {(test.title, each) for test in report.tests for each in test.ruled_out}
+    listed = ((test.title, each) for test in summary.tests for each in test.weaknesses)
+    return [f"{weakness} ({title})" for title, weakness in listed if (title, weakness) in passed]
 
 
 def _explain(context: Context, name: str, error: SimianError) -> Publication:
@@ -88,7 +101,7 @@ def _explain(context: Context, name: str, error: SimianError) -> Publication:
     return _unpublished(context, "failed", f"cannot annotate {name}: {problem}")
 
 
-def _write(cluster: Kubernetes, workload: Target, report: ResilienceReport, time: datetime) -> None:
+def _write(cluster: Kubernetes, workload: Target, report: ResilienceReport, time: datetime) -> Summary | None:
     for _ in range(ATTEMPTS):
         if (obj := cluster.get(workload)) is None:
             raise Gone("the workload was deleted or recreated")
@@ -98,11 +111,10 @@ def _write(cluster: Kubernetes, workload: Target, report: ResilienceReport, time
         if workload.kind == "deployment" and (change := motion("Deployment", obj)):
             raise Refused(change)
         earlier = str((at(obj, ANNOTATIONS) or {}).get(ANNOTATION, ""))
+        text = write_summary(report, workload.id, time, earlier, MAX_AGE)
         with suppress(Conflict):
-            annotate_workload(
-                cluster, workload, obj, ANNOTATION, write_summary(report, workload.id, time, earlier, MAX_AGE)
-            )
-            return
+            annotate_workload(cluster, workload, obj, ANNOTATION, text)
+            return parse_summary(text, time)
     raise Refused("the workload keeps changing")
 
 

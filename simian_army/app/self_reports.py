@@ -17,7 +17,7 @@ from simian_army.monkeys.conformity.weaknesses import exempt_weaknesses
 from simian_army.platforms.kubernetes.facts import ANNOTATIONS
 from simian_army.platforms.kubernetes.kinds import ARGO_ROLLOUT
 from simian_army.results.coverage import proves_resilience, why_outdated
-from simian_army.results.published import ANNOTATION, PublishedTest, parse_summary
+from simian_army.results.published import ANNOTATION, PublishedTest, left_open, parse_summary
 from simian_army.results.resilience_history import WorkloadTests, read_tests
 from simian_army.results.self_reports import SelfReport
 
@@ -54,7 +54,7 @@ def self_report_of(
         weaknesses,
         [each for each in found if each in exempt],
         is_current,
-        is_in_ledger=all(is_in_ledger(test, stored) for test in summary.tests),
+        is_in_ledger=all(_adds_nothing(test, stored, summary.uid) for test in summary.tests),
         tests=summary.tests,
     )
 
@@ -88,6 +88,14 @@ def find_self_reports(fleet: Fleet, namespace: str = "") -> list[tuple[Target, S
         (each, self_report_of(each, stored.get(each.group), exemptions, context.clock.now())) for each in workloads
     )
     return [(workload, report) for workload, report in reports if report]
+
+
+def _adds_nothing(test: PublishedTest, stored: WorkloadTests | None, uid: str) -> bool:
+    """Return whether the ledger makes a published result redundant. A newer but easier pass does not."""
+    if not (stored and is_in_ledger(test, stored)):
+        return False
+    still_open = left_open(test, stored.latest[test.title].test, uid) if test.experiments else ()
+    return all((test.title, weakness) in stored.weaknesses for weakness in still_open)
 
 
 def _with_summaries(cluster: Kubernetes, namespace: str) -> Iterator[Target]:

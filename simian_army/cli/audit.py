@@ -44,6 +44,7 @@ from simian_army.core.text import quoted, suggest_or_list
 from simian_army.core.values import replace
 from simian_army.gameday.progress import event_text
 from simian_army.ledger.ledger import SqlLedger
+from simian_army.results.closing import tested_successors
 from simian_army.results.denials import STATES
 from simian_army.results.faults import outcome_word
 from simian_army.results.measurements import measurement_of, values_in
@@ -299,7 +300,10 @@ def _text(event: AuditEvent) -> str:
 
 def _tests_text(event: AuditEvent) -> str:
     report = ResilienceData.of(event).report
-    return report_result(report).reason if report else ""
+    if not report:
+        return ""
+    successors = (f"route {new} replaces {old}" for old, new in tested_successors(report).items())
+    return "; ".join((*successors, report_result(report).reason))
 
 
 def _request_text(event: AuditEvent) -> str:

@@ -11,10 +11,12 @@ from pathlib import Path
 from typing import Annotated, TypeAlias
 
 import typer
+from msgspec import to_builtins
 
 from simian_army.actions.fleet_halt import describe_fleet_guards
 from simian_army.actions.publish import publish_summary
 from simian_army.actions.resilience import WorkloadTest
+from simian_army.actions.retests import Invocation
 from simian_army.app.context import open_context
 from simian_army.app.personal import PersonalOptions
 from simian_army.cli.common import output
@@ -44,6 +46,7 @@ from simian_army.cli.common.process_options import (
 from simian_army.cli.common.process_run import run_process_tests
 from simian_army.cli.common.requested_run import save_reports
 from simian_army.cli.common.resilience_output import ProgressPrinter, as_document, ineligible_json, print_ineligible
+from simian_army.cli.common.still_open import find_still_open, parse_successors, print_still_open
 from simian_army.config.load import LoadedConfig
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.model import Json
@@ -85,6 +88,14 @@ def test(
             metavar="PATH",
             help="URL path to test; can be repeated. Defaults to the annotations simian-army/request and "
             "simian-army/requests, or else to / or a probe's path.",
+        ),
+    ] = None,
+    successor: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--successor",
+            metavar="OLD=NEW",
+            help="Test the path NEW, which inherits the open weaknesses of the removed path OLD; can be repeated.",
         ),
     ] = None,
     port: Annotated[
@@ -185,7 +196,8 @@ def test(
     if not workload.strip():
         raise UsageError("the workload name is empty; use the format NAMESPACE/NAME")
     tests = [DEPENDENCY if each is Only.DEPENDENCIES else str(each) for each in only or ()]
-    strictness = Strictness(fail_on, tests, [*(dependency or ()), *(optional or ()), *(required or ())])
+    addresses = [*(dependency or ()), *(optional or ()), *(required or ())]
+    strictness = Strictness(fail_on, tests, addresses)
     if is_command(invocation, words := [workload, *(arguments or ())]):
         local = ProcessOptions(
             words=words,
@@ -202,10 +214,14 @@ def test(
         )
         run = partial(run_process_tests, local, config, as_paths(report), dry_run=dry_run, as_json=as_json)
         return _exit_code(run, strictness)
+    successors = parse_successors(successor or (), request or ())
+    paths = list(dict.fromkeys((*(request or ()), *successors.values())))
     given = {
+        "attended": True,
         "only": tests,
-        "request": next(iter(request or ()), ""),
-        "requests": (request or [])[1:],
+        "request": next(iter(paths), ""),
+        "requests": paths[1:],
+        "successors": successors,
         "port": port,
         "headers": _headers(header or ()),
         "secret_headers": secret_header,
@@ -219,14 +235,21 @@ def test(
         raise UsageError(problem.text)
     name = in_namespace(workload, namespace)
     options = PersonalOptions(image, tuple(external_host or ()), halt_namespace)
+    repeated = {
+        "--port": [port],
+        "--secret-header": secret_header,
+        "--image": [image],
+        "--external-host": external_host,
+        "--halt-namespace": [halt_namespace],
+    }
+    pairs = [(option, value) for option, values in repeated.items() for value in values or () if value]
+    typed = Invocation(name, pairs, paths, addresses, has_headers=bool(header), publishes=not no_publish)
 
     def run_in_cluster() -> Outcome:
         loaded = config_for_test(config, kube_context, name, options)
         for file in as_paths(report):
             check_writable(file)
-        return _test_workload(
-            loaded, name, params, as_paths(report), dry_run=dry_run, as_json=as_json, publish=not no_publish
-        )
+        return _test_workload(loaded, typed, params, as_paths(report), dry_run=dry_run, as_json=as_json)
 
     return _exit_code(run_in_cluster, strictness)
 
@@ -243,14 +266,14 @@ def _exit_code(run: Callable[[], Outcome], strictness: Strictness) -> int:
 
 def _test_workload(
     loaded: LoadedConfig,
-    name: str,
+    invocation: Invocation,
     params: Json,
     reports: Sequence[Path],
     *,
     dry_run: bool,
     as_json: bool,
-    publish: bool,
 ) -> Outcome:
+    name = invocation.workload
     if guards := " ".join(describe_fleet_guards(loaded)):
         output.note(guards)
     with open_context(loaded) as context, stop_on_signals() as stop:
@@ -263,13 +286,17 @@ def _test_workload(
         ineligible = workload_test.explain_ineligible() if not_eligible(record) else None
         denied = {"denied": ineligible_json(*ineligible)} if ineligible else {}
         document = as_document(name, record, found, printer.today) | denied
+        still_open = [each for report in record.test_reports for each in find_still_open(context, report, invocation)]
+        document["still_open"] = to_builtins(still_open)
         if as_json:
             output.dump(document)
         elif ineligible:
             print_ineligible(name, *ineligible)
         else:
             printer.finish(record, found)
-        if publish and (publication := publish_summary(context, events)):
+            for weakness in still_open:
+                print_still_open(weakness)
+        if invocation.publishes and (publication := publish_summary(context, events)):
             output.note(publication.message)
         if events:
             save_reports(context, events, reports, document)

@@ -19,7 +19,7 @@ from simian_army.console.coverage import CoverageSource
 from simian_army.console.fleet_state import FleetState
 from simian_army.console.model import Action, Answer, Console, View, Visit
 from simian_army.console.resilience_button import ResilienceButton
-from simian_army.console.workload_tests import Plots, is_from_test, latest_tests, read_plots
+from simian_army.console.workload_tests import Plots, is_from_test, latest_tests, read_plots, retests_of
 from simian_army.core.errors import Refused, UsageError
 from simian_army.core.events import Phase, run_of
 from simian_army.core.payloads import CauseRow, IntentData
@@ -91,6 +91,7 @@ def _read(
         **HELPERS,
         "workload": workload,
         "latest": latest_tests(workload, test_plots, console.context.clock.now().date()),
+        "retests_of": partial(retests_of, console.context, workload),
         "failed_faults": [each for each in workload.weaknesses if not is_from_test(each)],
         "results": [
             ShownResult(test, cell, plot(cell.run, workload.id) if cell.run and test not in TESTS else None)

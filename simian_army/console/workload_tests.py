@@ -7,6 +7,7 @@ from datetime import date
 from typing import TypeAlias
 
 from simian_army.actions.resilience import patch_yaml
+from simian_army.actions.retests import Invocation, Retest, plan_retests
 from simian_army.app.context import Context
 from simian_army.core.request_plots import Plot
 from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
@@ -52,6 +53,12 @@ def latest_tests(workload: WorkloadCoverage, plots: Plots, today: date) -> Lates
     shown = [_as_of_today(show_test(report_of(each.run), each.test), each, workload, origins) for each in past]
     results = Results(shown, [each.test.facts for each in past if each.test.facts], weaknesses)
     return LatestTests(results, {each.test.title: each for each in past}, origins)
+
+
+def retests_of(context: Context, workload: WorkloadCoverage, weakness: coverage.Weakness) -> list[Retest]:
+    """Return the commands that can close a weakness. A test with the default options may be too easy for that."""
+    settings = context.loaded.settings.resilience.as_settings()
+    return list(plan_retests(_test_of(weakness), weakness.experiments, Invocation(workload.name), settings))
 
 
 def is_from_test(weakness: coverage.Weakness) -> bool:

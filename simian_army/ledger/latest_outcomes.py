@@ -38,9 +38,10 @@ _TESTS = {
     "sqlite": f"""
     SELECT max(seq) AS seq FROM events JOIN json_each(data, '$.report.tests') AS test
     LEFT JOIN json_each(test.value, '$.weaknesses') AS weakness WHERE {_ROWS}
-    GROUP BY json_extract(data, '$.report.workload', '$.location.id', '$.report.has_no_dependencies'),
-        json_extract(weakness.value, '$.id'),
-        json_extract(test.value, '$.name', '$.dependency', '$.is_complete', '$.ruled_out')
+    GROUP BY
+        json_extract(data, '$.report.workload', '$.location.id', '$.report.has_no_dependencies', '$.report.successors'),
+        json_extract(weakness.value, '$.id', '$.experiments'),
+        json_extract(test.value, '$.name', '$.dependency', '$.is_complete', '$.ruled_out', '$.experiments')
     """,  # noqa: S608 - constants
     "postgresql": f"""
     SELECT max(seq) AS seq FROM events
@@ -48,7 +49,8 @@ _TESTS = {
     CROSS JOIN LATERAL jsonb_array_elements(report -> 'tests') AS test
     LEFT JOIN LATERAL jsonb_array_elements(test -> 'weaknesses') AS weakness ON true WHERE {_ROWS}
     GROUP BY report ->> 'workload', location ->> 'id', report ->> 'has_no_dependencies', weakness ->> 'id',
-        test ->> 'name', test ->> 'dependency', test ->> 'is_complete', test ->> 'ruled_out'
+        test ->> 'name', test ->> 'dependency', test ->> 'is_complete', test ->> 'ruled_out',
+        report ->> 'successors', weakness ->> 'experiments', test ->> 'experiments'
     """,  # noqa: S608 - constants
 }
 _AS_ONE_ROW = {
@@ -83,10 +85,11 @@ def find_latest_outcomes(database: Database, *, embedded: bool) -> Iterator[tupl
 
 
 def find_latest_tests(database: Database, *, embedded: bool) -> Iterator[AuditEvent]:
-    """Yield the latest TESTED event for each combination of workload, cluster, test and finding, oldest first.
+    """Yield the latest TESTED event for each combination of workload, cluster, test, experiments and finding.
 
-    These events are enough to work out the current test results and open weaknesses. If ``embedded`` is True, yield
-    events from the built-in demo servers instead of from real platforms.
+    The oldest event comes first. These events are enough to work out a workload's current test results and open
+    weaknesses, unless one of them names the successor of a route. If ``embedded`` is True, yield events
+    from the built-in demo servers instead of from real platforms.
 
     Raises:
         LedgerError: the ledger cannot be read.

@@ -38,6 +38,7 @@ from simian_army.report.model import (
 )
 from simian_army.report.remedies import read_causes, same_causes, same_failures
 from simian_army.report.runs import location_in, subjects_of
+from simian_army.results.closing import Unsettled, experiments_of, settle
 from simian_army.results.coverage import Coverage, WorkloadCoverage, proves_resilience
 from simian_army.results.faults import fault_result
 from simian_army.results.model import Result, Word, result, sentence
@@ -80,14 +81,14 @@ class WorkloadTests(Struct):
     """Accumulates one workload's results for a report.
 
     All results are counted, but only the failures and the latest result are stored in full. ``unresolved`` has, for
-    each run, the test titles and IDs of the weaknesses that it found and that no later test has ruled out.
+    each run, the weaknesses that it found and that no later test has closed or found again.
     """
 
     latest: TestedFault
     words: Counter[Word] = field(default_factory=Counter)
     kinds: dict[str, None] = field(default_factory=dict)
     problems: list[Problem] = field(default_factory=list)
-    unresolved: dict[str, set[tuple[str, str]]] = field(default_factory=dict)
+    unresolved: dict[str, Unsettled] = field(default_factory=dict)
 
     def add(self, found: TestedFault, causes: tuple[Cause, ...]) -> None:
         """Add a result. Results must be added in chronological order.
@@ -115,9 +116,11 @@ class WorkloadTests(Struct):
     def _update_weaknesses(self, run: str, report: ResilienceReport) -> set[str]:
         """Apply a report, and return the earlier runs all of whose weaknesses it has found again or ruled out."""
         found = {(test.title, each.id): each for test in report.tests for each in test.weaknesses}
-        judged = {*found, *((test.title, each) for test in report.tests for each in test.ruled_out)}
-        remaining = {earlier: weaknesses - judged for earlier, weaknesses in self.unresolved.items()}
-        remaining[run] = {key for key, each in found.items() if not each.exempt}
+        remaining = {
+            earlier: {key: left for key, left in settle(unsettled, report).items() if key not in found}
+            for earlier, unsettled in self.unresolved.items()
+        }
+        remaining[run] = {key: experiments_of(each) for key, each in found.items() if not each.exempt}
         self.unresolved = {each: weaknesses for each, weaknesses in remaining.items() if weaknesses}
         return remaining.keys() - self.unresolved.keys()
 

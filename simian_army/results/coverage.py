@@ -12,11 +12,13 @@ from typing import Any, Literal, TypeAlias
 
 from msgspec import to_builtins
 
+from simian_army.core.experiments import Experiment
 from simian_army.core.model import Target
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, VerifiedPatch
 from simian_army.core.subjects import IMAGES, REVISION, Subject
 from simian_army.core.text import counted
 from simian_army.core.values import Value, replace
+from simian_army.results.closing import UNRECORDED
 from simian_army.results.latest_results import PastResult
 from simian_army.results.model import Word
 from simian_army.results.resilience_history import OpenWeakness, PastTest, WorkloadTests
@@ -71,7 +73,7 @@ class Weakness(Value):
     """A weakness that a resilience test or a fault revealed, and that no later run has shown to be fixed.
 
     The weakness stays open even if the result that revealed it is outdated. ``exempt`` describes the exemption that
-    is in force for it, if any.
+    is in force for it, if any. ``experiments`` are those that must pass to close it, if they were recorded.
     """
 
     name: str
@@ -82,6 +84,7 @@ class Weakness(Value):
     advice: str = ""
     patch: VerifiedPatch | None = None
     exempt: str = ""
+    experiments: Sequence[Experiment] = ()
 
 
 class WorkloadCoverage(Value):
@@ -314,7 +317,8 @@ def weakness_of(stored: OpenWeakness) -> Weakness:
     """Return a weakness that a resilience test found, in the form that the coverage table uses."""
     weakness, past = stored.weakness, stored.found
     about = weakness.id, past.test.title, weakness.evidence, past.run, past.at
-    return Weakness(*about, weakness.advice, weakness.patch, weakness.exempt)
+    experiments = tuple(each for each in stored.unsettled if each != UNRECORDED)
+    return Weakness(*about, weakness.advice, weakness.patch, weakness.exempt, experiments)
 
 
 def _weight(test: str, cell: Cell) -> State:

@@ -76,7 +76,13 @@ def read_test_results(ledger: SqlLedger, cluster: str, *, embedded: bool) -> Map
     Raises:
         LedgerError: the ledger cannot be read.
     """
-    return summarize_tests(find_latest_tests(ledger.database, embedded=embedded), cluster)
+    tested = dict(summarize_tests(find_latest_tests(ledger.database, embedded=embedded), cluster))
+    # A successor inherits what was open at that moment, which the latest events alone do not show.
+    for workload in [workload for workload, tests in tested.items() if tests.has_successors]:
+        events = ledger.read({"phase": Phase.TESTED}, json=f'"{workload}"')
+        relevant = (event for event in events if event.embedded == embedded and not event.dry_run)
+        tested[workload] = summarize_tests(relevant, cluster)[workload]
+    return tested
 
 
 def read_denials(

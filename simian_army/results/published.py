@@ -1,21 +1,24 @@
 """The summary of test results that `simian test` publishes in an annotation on the workload.
 
-Anyone who can edit the workload can write this annotation. It therefore has no free text, only names, times and fixed
-words, and a summary that breaks any limit is rejected as a whole.
+Anyone who can edit the workload can write this annotation. It therefore has no free text, only names, numbers, times
+and fixed words, and a summary that breaks any limit is rejected as a whole.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta
+from hashlib import sha256
 from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta
 
+from simian_army.core.experiments import Conditions, Experiment
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
 from simian_army.core.values import Value, replace
+from simian_army.results.closing import UNRECORDED, Unsettled, apply_report, settle, split_by_route
 from simian_army.results.dependency_effects import Effects, effects_of
 
 ANNOTATION = "simian-army/test-summary"
@@ -25,6 +28,9 @@ MAX_SIZE = 8000
 
 MAX_TESTS, MAX_WEAKNESSES = 24, 20
 
+FINGERPRINT_DIGITS = 4
+"""The length of a route's fingerprint. Its 16 bits tell a workload's routes apart, but cannot reveal a token."""
+
 CLOCK_SKEW = timedelta(minutes=10)
 """How far a summary's time may be in the future, because the tester's clock may differ from the reader's."""
 
@@ -32,6 +38,21 @@ _Name = Annotated[str, Meta(pattern=r"\A[a-z0-9.-]{0,253}\Z")]
 _WeaknessId = Annotated[str, Meta(pattern=r"\A[a-z0-9-]{1,64}\Z")]
 _Identifier = Annotated[str, Meta(pattern=r"\A[A-Za-z0-9-]{0,64}\Z")]
 _Time = Annotated[datetime, Meta(tz=True)]
+_Event = Annotated[str, Meta(pattern=r"\A[a-z0-9_]{0,32}\Z")]
+_Fingerprint = Annotated[str, Meta(pattern=rf"\A[0-9a-f]{{{FINGERPRINT_DIGITS}}}\Z")]
+
+
+class PublishedExperiment(Value, array_like=True):
+    """An experiment that must pass to close a ``weakness``. Its ``routes`` are fingerprints, never paths."""
+
+    weakness: _WeaknessId
+    event: _Event
+    routes: tuple[_Fingerprint, ...]
+    conditions: Conditions
+
+    def __post_init__(self) -> None:
+        if self.conditions.declared not in ("", "optional", "required"):
+            raise ValueError("unknown declaration")
 
 
 class PublishedTest(Value, omit_defaults=True):
@@ -44,6 +65,7 @@ class PublishedTest(Value, omit_defaults=True):
     dependency: _Name = ""
     weaknesses: Annotated[tuple[_WeaknessId, ...], Meta(max_length=MAX_WEAKNESSES)] = ()
     effects: Effects | None = None
+    experiments: tuple[PublishedExperiment, ...] = ()
 
     @property
     def title(self) -> str:
@@ -82,28 +104,89 @@ def write_summary(report: ResilienceReport, uid: str, at: datetime, earlier: str
     at, before = at.replace(microsecond=0), parse_summary(earlier, at)
     known = before.tests if before and before.uid == uid else ()
     tests = {each.title: each for each in known if at - each.at <= max_age}
-    for test, published in _publishable(report, at):
-        tests[test.title] = _merge(published, tests.get(test.title), test.ruled_out)
-    ranked = sorted(tests.values(), key=lambda each: (not each.weaknesses, each.result == "not tested", at - each.at))
+    unsettled = apply_report(_read_unsettled(tests.values()), _with_fingerprints(report, uid))
+    for published in _publishable(report, at):
+        old = tests.get(published.title)
+        if old is None or _supersedes(published, old, unsettled):
+            tests[published.title] = published
+    updated = (_with_unsettled(each, unsettled) for each in tests.values())
+    ranked = sorted(updated, key=lambda each: (not each.weaknesses, each.result == "not tested", at - each.at))
     kept = ranked[:MAX_TESTS]
     while len(text := msgspec.json.encode(Summary(1, uid, report.revision, at, tuple(kept))).decode()) > MAX_SIZE:
-        kept.pop()
+        _shorten(kept)
     return text
 
 
-def _publishable(report: ResilienceReport, at: datetime) -> Iterator[tuple[ResilienceTest, PublishedTest]]:
-    """Yield each test with its published form. Skip those that readers would reject, such as a mistyped host's."""
+def left_open(published: PublishedTest, later: ResilienceTest, uid: str) -> set[str]:
+    """Return the IDs of the published weaknesses that have an experiment which a later test has not settled."""
+    report = _with_fingerprints(ResilienceReport("", tests=(later,)), uid)
+    unsettled = settle(_read_unsettled([published]), report)
+    return {weakness for (_, weakness), left in unsettled.items() if left != (UNRECORDED,)}
+
+
+def _publishable(report: ResilienceReport, at: datetime) -> Iterator[PublishedTest]:
+    """Yield each test in its published form. Skip those that readers would reject, such as a mistyped host's."""
     for test in report.tests:
         fields = {"name": test.name, "result": test.result, "revision": report.revision, "dependency": test.dependency}
         found = {"at": at, "weaknesses": [each.id for each in test.weaknesses], "effects": effects_of(test.facts)}
         with suppress(msgspec.ValidationError):
-            yield test, msgspec.convert(fields | found, PublishedTest)
+            yield msgspec.convert(fields | found, PublishedTest)
 
 
-def _merge(new: PublishedTest, old: PublishedTest | None, ruled_out: tuple[str, ...]) -> PublishedTest:
-    if old is None:
-        return new
-    unresolved = tuple(each for each in old.weaknesses if each not in ruled_out)
-    if new.result == "not tested" != old.result and unresolved == old.weaknesses and not new.weaknesses:
-        return old
-    return replace(new, weaknesses=tuple(dict.fromkeys((*new.weaknesses, *unresolved)))[:MAX_WEAKNESSES])
+def _supersedes(new: PublishedTest, old: PublishedTest, unsettled: Unsettled) -> bool:
+    """Return False if a test that has neither found nor closed anything would replace a conclusive result."""
+    has_closed = any((old.title, each) not in unsettled for each in old.weaknesses)
+    return new.result != "not tested" or old.result == "not tested" or bool(new.weaknesses) or has_closed
+
+
+def _shorten(ranked: list[PublishedTest]) -> None:
+    """Drop what matters least: a test without weaknesses, or else an old experiment, or else the last test."""
+    largest = max(ranked, key=lambda each: len(each.experiments))
+    if ranked[-1].weaknesses and largest.experiments:
+        ranked[ranked.index(largest)] = replace(largest, experiments=largest.experiments[1:])
+    else:
+        ranked.pop()
+
+
+def _read_unsettled(tests: Iterable[PublishedTest]) -> Unsettled:
+    unsettled = {}
+    for test in tests:
+        for weakness in test.weaknesses:
+            experiments = (
+                Experiment(each.event, each.routes, test.dependency, each.conditions) if each.event else UNRECORDED
+                for each in test.experiments
+                if each.weakness == weakness
+            )
+            unsettled[test.title, weakness] = split_by_route(experiments) or (UNRECORDED,)
+    return unsettled
+
+
+def _with_unsettled(test: PublishedTest, unsettled: Unsettled) -> PublishedTest:
+    """Return the test with its open weaknesses. To save space, experiments that differ only in route are joined."""
+    weaknesses = tuple(weakness for title, weakness in unsettled if title == test.title)[-MAX_WEAKNESSES:]
+    routes: dict[PublishedExperiment, list[str]] = {}
+    for weakness in weaknesses:
+        if (left := unsettled[test.title, weakness]) == (UNRECORDED,):
+            continue
+        for each in left:
+            routes.setdefault(PublishedExperiment(weakness, each.event, (), each.conditions), []).extend(each.routes)
+    experiments = tuple(replace(each, routes=tuple(joined)) for each, joined in routes.items())
+    return replace(test, weaknesses=weaknesses, experiments=experiments)
+
+
+def _with_fingerprints(report: ResilienceReport, uid: str) -> ResilienceReport:
+    """Return the report with a fingerprint in place of each route in its experiments and successors."""
+
+    def fingerprint(route: str) -> str:
+        return sha256(f"{uid} {route}".encode()).hexdigest()[:FINGERPRINT_DIGITS]
+
+    def hide(experiment: Experiment) -> Experiment:
+        return replace(experiment, routes=tuple(map(fingerprint, experiment.routes)))
+
+    tests = []
+    for test in report.tests:
+        weaknesses = tuple(replace(each, experiments=tuple(map(hide, each.experiments))) for each in test.weaknesses)
+        results = tuple(replace(each, experiment=hide(each.experiment)) for each in test.experiments)
+        tests.append(replace(test, weaknesses=weaknesses, experiments=results))
+    successors = {fingerprint(old): fingerprint(new) for old, new in report.successors.items()}
+    return replace(report, tests=tuple(tests), successors=successors)

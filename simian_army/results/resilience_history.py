@@ -9,10 +9,12 @@ from msgspec import Struct, field, structs
 
 from simian_army.core.backends import Ledger
 from simian_army.core.events import AuditEvent, Phase
+from simian_army.core.experiments import Experiment
 from simian_army.core.payloads import ResilienceData
 from simian_army.core.resilience import ResilienceReport, ResilienceTest, Weakness
 from simian_army.core.subjects import is_other_cluster
 from simian_army.core.values import Value, replace
+from simian_army.results.closing import apply_report
 
 
 class PastTest(Value):
@@ -27,11 +29,13 @@ class PastTest(Value):
 class OpenWeakness(Value):
     """A weakness that a resilience test revealed, and that no later test has shown to be fixed.
 
-    ``found`` is the most recent test that revealed it.
+    ``found`` is the most recent test that revealed it. ``unsettled`` are the experiments that must pass to close it,
+    which may come from earlier tests too.
     """
 
     weakness: Weakness
     found: PastTest
+    unsettled: tuple[Experiment, ...] = ()
 
 
 class WorkloadTests(Struct):
@@ -43,6 +47,7 @@ class WorkloadTests(Struct):
     - ``attempted``: when each test last ran, whatever its result, keyed by test title.
     - ``last_run``, ``last_revision``: the time and the workload revision of the last test, whatever its result.
     - ``without_dependencies``: the last revision in which a test searched for dependencies and found none.
+    - ``has_successors``: a test has named the successor of a route.
     """
 
     latest: dict[str, PastTest] = field(default_factory=dict)
@@ -51,6 +56,7 @@ class WorkloadTests(Struct):
     last_run: datetime | None = None
     last_revision: str = ""
     without_dependencies: str | None = None
+    has_successors: bool = False
 
     @property
     def open_weaknesses(self) -> list[OpenWeakness]:
@@ -81,7 +87,7 @@ class WorkloadTests(Struct):
             return replace(past, test=replace(past.test, weaknesses=found)) if found else past
 
         weaknesses = {
-            key: OpenWeakness(weakness_today(each.weakness), each.found)
+            key: replace(each, weakness=weakness_today(each.weakness))
             for key, each in self.weaknesses.items()
             if not is_removed(each.found)
         }
@@ -91,17 +97,18 @@ class WorkloadTests(Struct):
     def add(self, report: ResilienceReport, run: str, at: datetime) -> None:
         """Update the results with a report. Reports must be added in chronological order."""
         self.last_run, self.last_revision = at, report.revision
+        self.has_successors |= bool(report.successors)
         if report.has_no_dependencies:
             self.without_dependencies = report.revision
+        unsettled = apply_report({key: each.unsettled for key, each in self.weaknesses.items()}, report)
         for test in report.tests:
             past, earlier = PastTest(test, run, at, report.revision), self.latest.get(test.title)
             if test.result != "not tested" or earlier is None or earlier.test.result == "not tested":
                 self.latest[test.title] = past
             if test.seconds:
                 self.attempted[test.title] = at
-            for weakness_id in test.ruled_out:
-                self.weaknesses.pop((test.title, weakness_id), None)
             self.weaknesses |= {(test.title, each.id): OpenWeakness(each, past) for each in test.weaknesses}
+        self.weaknesses = {key: replace(self.weaknesses[key], unsettled=left) for key, left in unsettled.items()}
 
 
 def read_tests(ledger: Ledger, cluster: str = "", since: datetime | None = None) -> Mapping[str, WorkloadTests]:

@@ -19,6 +19,7 @@ from simian_army.results.coverage import cell_of
 from simian_army.results.latest_results import read_fault_results, read_test_results
 from simian_army.results.resilience_history import read_tests
 from tests.ledger.places import NOW, Place, note, opened
+from tests.results.experiments import fails, passes
 
 WEB, CART = "shop/Deployment/web", "shop/Deployment/cart"
 NUMBERS = count()
@@ -121,3 +122,18 @@ def test_grouped_tests_give_the_same_result_as_all_of_them(ledger: SqlLedger, mo
         ledger.append(*map(random_run, range(first, first + 60)))
         assert read_test_results(ledger, "here", embedded=False) == read_tests(ledger, "here")
     assert len(list(latest_outcomes.find_latest_tests(ledger.database, embedded=False))) < 300
+
+
+@pytest.mark.parametrize(
+    "runs",
+    [
+        [(fails("/a"), {}), (fails("/b"), {}), (passes("/b"), {})],
+        [(fails("/a"), {}), (passes("/a"), {}), (passes("/b"), {})],
+        [(fails("/a"), {}), (fails("/b", hang=9), {"/a": "/b"}), (fails("/b", hang=9), {}), (fails("/a"), {})],
+    ],
+)
+def test_grouping_loses_no_experiment(ledger: SqlLedger, runs) -> None:
+    for number, (test, successors) in enumerate(runs):
+        data = ResilienceData(report=ResilienceReport(WEB, "1", (test,), successors=successors))
+        ledger.append(note(Phase.TESTED, f"run-{number}", data=data.data))
+    assert read_test_results(ledger, "", embedded=False) == read_tests(ledger)

@@ -16,6 +16,7 @@ from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
 from simian_army.core.resilience import DEPENDENCY, POD_PREFIX, SHUTDOWN, STARTUP, TEST_POD, Progress, ResilienceReport
 from simian_army.core.text import quoted
+from simian_army.core.values import replace
 from simian_army.faults.kubernetes.common.base import KubernetesFault, allow
 from simian_army.faults.kubernetes.common.created_object import CreatedObject
 from simian_army.faults.kubernetes.common.objects import is_terminating
@@ -90,6 +91,9 @@ class ResilienceTests(KubernetesFault):
         "dependencies": Param(list[str], "additional dependencies, each as HOST:PORT", example=["cache:6379"]),
         "optional": Param(list[str], "dependencies that the workload should work without, each as HOST or HOST:PORT"),
         "required": Param(list[str], "dependencies that the workload is meant to need, each as HOST or HOST:PORT"),
+        "successors": Param(
+            dict[str, str], "for each URL path that is gone, the path that inherits its weaknesses; requires `attended`"
+        ),
         "attended": Param(
             bool,
             "whether a user started the test: true for `simian test`, and false for scheduled tests. If true, the "
@@ -139,6 +143,7 @@ class ResilienceTests(KubernetesFault):
                 raise Refused(f"{header} is invalid; expected 'Name: value' (printable ASCII only)")
         parse_headers(fault.params.get("secret_headers") or (), "--secret-header")
         _check_dependencies(fault.params)
+        _check_successors(fault.params)
 
     def prepare(self, fault: Fault) -> Json | None:
         read_params(fault, self.params)
@@ -214,7 +219,8 @@ class ResilienceTests(KubernetesFault):
         port, configured = self.port, self.port.resilience_settings().exemptions
         exemptions = partial(exempt_weaknesses, fault.target, configured=configured, today=port.clock.now().date())
         lookups = Lookups(partial(pod_user, port), partial(is_balanced_directly, port), exemptions, MESHES)
-        return plan_tests(port, fault.target, fault.params, lookups)
+        planned = plan_tests(port, fault.target, fault.params, lookups)
+        return replace(planned, report=replace(planned.report, successors=fault.params.get("successors") or {}))
 
 
 def _check_dependencies(params: Json) -> None:
@@ -225,3 +231,14 @@ def _check_dependencies(params: Json) -> None:
     optional, required = ({each.partition(":")[0] for each in addresses[name]} for name in ("optional", "required"))
     for host in sorted(optional & required):
         raise Refused(f"the dependency {host} cannot be both optional and required; choose one")
+
+
+def _check_successors(params: Json) -> None:
+    successors = params.get("successors") or {}
+    if successors and not params.get("attended"):
+        raise Refused("only an attended test can name the successor of a route; use `simian test --successor`")
+    for old in successors:
+        if not PATH.fullmatch(old):
+            raise Refused(f"the replaced path {quoted(old)} is not valid; use a path such as /products")
+        if old in given_paths(params):
+            raise Refused(f"the path {quoted(old)} cannot be both replaced and tested; choose one")

@@ -1,0 +1,128 @@
+"""Find the weaknesses that a test has left open, and build the commands that can close them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
+
+from simian_army.app.cluster import kubernetes_of
+from simian_army.app.context import Context
+from simian_army.app.platforms import connect
+from simian_army.core.errors import PlatformError
+from simian_army.core.experiments import Conditions, Experiment
+from simian_army.core.printed_commands import simian
+from simian_army.core.resilience import ResilienceReport, ResilienceSettings, ResilienceTest
+from simian_army.core.values import Value
+from simian_army.engine.weaknesses import find_tested, reassess
+from simian_army.resilience.plan import MAX_ROUTES
+from simian_army.results.closing import UNRECORDED
+from simian_army.results.readiness import read_weak_workloads
+from simian_army.results.resilience_history import OpenWeakness
+
+
+class Retest(Value):
+    """A command that repeats a weakness's experiments, and the ``settings`` that must be changed before it runs."""
+
+    command: str
+    settings: Mapping[str, str]
+
+    @property
+    def instruction(self) -> str:
+        """The sentence that introduces the command."""
+        changes = " and ".join(f"{key} to {value}" for key, value in self.settings.items())
+        return f"To retest it, set {changes} in the configuration, then run:" if changes else "To retest it, run:"
+
+
+class Invocation(Value):
+    """What a retest takes over from the user's command, because an experiment does not record it.
+
+    - ``options``: pairs of an option and its value, such as the port.
+    - ``paths``: the paths to request for a weakness that is independent of the route.
+    - ``addresses``: the dependencies as they were typed. A host outside the cluster needs its port.
+    - ``has_headers``: the command had headers, which may be credentials and are never printed.
+    """
+
+    workload: str
+    options: Sequence[tuple[str, str]] = ()
+    paths: Sequence[str] = ()
+    addresses: Sequence[str] = ()
+    has_headers: bool = False
+    publishes: bool = True
+
+
+def find_left_open(context: Context, report: ResilienceReport) -> list[tuple[ResilienceTest, OpenWeakness]]:
+    """Return the weaknesses that are still open although their test has run without finding them, with that test.
+
+    Raises:
+        LedgerError: the ledger cannot be read.
+    """
+    ran = [test for test in report.tests if test.result != "not tested" or test.ruled_out]
+    if not ran:
+        return []
+    stored = read_weak_workloads(context.ledger, report.name, context.loaded.settings.platforms.cluster_uid)
+    history = stored.get(report.workload)
+    found_again = {(test.title, each.id) for test in ran for each in test.weaknesses}
+    if history is None or history.weaknesses.keys() <= found_again:
+        return []
+    with suppress(PlatformError), ExitStack() as closing:  # without the cluster, the stored exemptions apply
+        if cluster := kubernetes_of(connect(context.loaded, context.clock, closing).platforms):
+            current = reassess(cluster, find_tested(cluster, [report.workload]), stored, context.clock.now().date())
+            history = current.get(report.workload, history)
+    return [
+        (test, each)
+        for test in ran
+        for each in history.open_weaknesses
+        if each.found.test.title == test.title and (test.title, each.weakness.id) not in found_again
+    ]
+
+
+def plan_retests(
+    test: ResilienceTest, unsettled: Sequence[Experiment], invocation: Invocation, settings: ResilienceSettings
+) -> Iterator[Retest]:
+    """Yield the runs of ``test`` that together settle these experiments: usually one for each declaration."""
+    recorded = [each for each in unsettled if each != UNRECORDED]
+    for declared in dict.fromkeys(each.conditions.declared for each in recorded):
+        experiments = [each for each in recorded if each.conditions.declared == declared]
+        conditions = _strictest([each.conditions for each in experiments])
+        routes = list(dict.fromkeys(route for each in experiments for route in each.routes)) or invocation.paths
+        for first in range(0, len(routes) or 1, MAX_ROUTES):
+            command = _command(test, routes[first : first + MAX_ROUTES], conditions, invocation)
+            yield Retest(command, _changed_settings(conditions, settings))
+
+
+def _strictest(conditions: Sequence[Conditions]) -> Conditions:
+    return Conditions(
+        declared=conditions[0].declared,
+        drain=max((each.drain for each in conditions if each.drain), default=None),
+        outage=max((each.outage for each in conditions if each.outage), default=None),
+        burst=max((each.burst for each in conditions if each.burst), default=None),
+        hang=min((each.hang for each in conditions if each.hang), default=None),
+        reconnect=min((each.reconnect for each in conditions if each.reconnect), default=None),
+    )
+
+
+def _command(test: ResilienceTest, routes: Sequence[str], conditions: Conditions, invocation: Invocation) -> str:
+    options = [("--only", test.name), *(("--request", route) for route in routes)]
+    if test.dependency:
+        option = {"optional": "--optional", "required": "--required"}.get(conditions.declared, "--dependency")
+        typed = [each for each in invocation.addresses if each.startswith(f"{test.dependency}:")]
+        options += [(option, address) for address in typed or [test.dependency]]
+    for option, seconds in (("--drain", conditions.drain), ("--outage", conditions.outage)):
+        if seconds:
+            options.append((option, str(seconds).removesuffix(".0")))  # rounding could make the retest easier
+    options += invocation.options
+    template = "test {}" + "".join(f" {option} {{}}" for option, _ in options)
+    if not invocation.publishes:
+        template += " --no-publish"
+    return simian(template, invocation.workload, *(value for _, value in options))
+
+
+def _changed_settings(needed: Conditions, settings: ResilienceSettings) -> dict[str, str]:
+    changes = {}
+    if needed.hang and needed.hang < settings.hang.total_seconds():
+        changes["resilience.hang"] = f"{needed.hang:g}s"
+    if needed.reconnect and needed.reconnect < settings.reconnect.total_seconds():
+        changes["resilience.reconnect"] = f"{needed.reconnect:g}s"
+    if needed.burst and needed.burst > settings.burst:
+        changes["resilience.burst"] = str(needed.burst)
+    return changes

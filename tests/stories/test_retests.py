@@ -1,0 +1,107 @@
+"""An easier test leaves a weakness open, and prints the command that closes it."""
+
+import json
+import shlex
+
+import pytest
+
+from simian_army.cli.common.still_open import parse_successors
+from simian_army.core.errors import UsageError
+from simian_army.core.plugins import pick
+from simian_army.core.values import replace
+from simian_army.resilience.runner import Runner
+from tests.results.experiments import ID, fails, passes
+from tests.stories.failures import simian
+from tests.stories.resilience_results import record_test
+from tests.stories.summaries import publish
+from tools.command import run_simian
+
+TEST = ("test", "shop/web", "--only", "dependency", "--dependency", "cart")
+
+
+@pytest.fixture
+def fixed(shop, monkeypatch):
+    """Return a shop in which web passes whatever experiment is planned."""
+
+    def run(runner):
+        plan = runner.plan
+        test = passes(
+            *plan.endpoint.paths,
+            declared=plan.dependencies[0].need,
+            outage=plan.settings.outage.total_seconds() if plan.settings.outage else 45,
+            hang=plan.settings.hang.total_seconds(),
+        )
+        runner.progress.update(replace(runner.report, tests=(test,), finished=1))
+
+    monkeypatch.setattr(Runner, "run", run)
+    metadata = {"name": "cart", "namespace": "shop"}
+    shop.create({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"ports": [{"port": 6379}]}})
+    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    shop.configure(more="resilience: {rate: 5}")
+    return shop
+
+
+def still_open(shop, *options):
+    return json.loads(simian(shop, *TEST, *options, "--json").stdout)["still_open"]
+
+
+def web(shop):
+    rows = json.loads(simian(shop, "coverage", "--json").stdout)["workloads"]
+    return next(row for row in rows if row["name"] == "shop/web")
+
+
+@pytest.mark.slow
+def test_printed_retest_closes_the_weakness(fixed):
+    record_test(fixed, fails("/a?b={c}&d", declared="optional", outage=180, hang=10))
+    [weakness] = still_open(fixed, "--request", "/b")
+    [retest] = weakness["retests"]
+    assert retest["settings"] == {"resilience.hang": "10s"}
+    assert web(fixed)["state"] == "failed"
+    assert json.loads(simian(fixed, "ready", "shop/web", "--json").stdout)["failed"]
+
+    fixed.configure(more="resilience: {hang: 10s}")
+    assert run_simian(*shlex.split(retest["command"])[1:], cwd=fixed.folder).returncode == 0
+    assert web(fixed)["weaknesses"] == []
+
+
+@pytest.mark.slow
+def test_exempt_weakness_needs_no_retest(fixed):
+    record_test(fixed, fails("/a"))
+    assert "--request /a" in simian(fixed, *TEST, "--request", "/b").stdout
+    fixed.annotate("Deployment", "web", f"simian-army/exempt.{ID}", f"intended, until {fixed.clock.now().date()}")
+    assert still_open(fixed, "--request", "/b") == []
+
+
+@pytest.mark.slow
+def test_successor_closes_the_weakness_and_is_audited(fixed):
+    record_test(fixed, fails("/old?page=1"))
+    assert still_open(fixed, "--successor", "/old?page=1=/new") == []
+    assert web(fixed)["weaknesses"] == []
+    assert "/old?page=1" in simian(fixed, "audit").stdout
+
+
+@pytest.mark.slow
+def test_easier_pass_does_not_hide_a_published_weakness(fixed):
+    publish(fixed, fails("/a"))
+    record_test(fixed, passes("/b"))
+    assert not web(fixed)["self_reported"]["is_in_ledger"]
+    record_test(fixed, passes("/a"))
+    assert web(fixed)["self_reported"]["is_in_ledger"]
+
+
+def test_request_resolves_an_ambiguous_successor():
+    assert parse_successors(["/in?to=/a=/login?to=/a"], ["/login?to=/a"]) == {"/in?to=/a": "/login?to=/a"}
+
+
+@pytest.mark.parametrize("values", [["/a"], ["/a=b"], ["/a=/b=/c"], ["/a=/b", "/a=/c"]])
+def test_unclear_successor_is_a_usage_error(values):
+    with pytest.raises(UsageError):
+        parse_successors(values, [])
+
+
+@pytest.mark.parametrize("change", [{"attended": False}, {"requests": ["/a"]}, {"successors": {"a": "/b"}}])
+def test_successor_needs_an_attended_test_and_a_removed_path(change):
+    params = {"attended": True, "request": "/b", "successors": {"/a": "/b"}}
+    find_problems = pick("fault", "test-pod").options.find_param_problems
+    assert not list(find_problems("test-pod", params))
+    assert list(find_problems("test-pod", params | change))
