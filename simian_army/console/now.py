@@ -215,9 +215,9 @@ def _ending(event: AuditEvent, verdict: Verdicts) -> EndedFault:
     ending, is_test = ending_of(event), event.phase is Phase.REVERTED and EndData.of(event).fault == TEST_POD
     if not (is_test and (found := verdict(event.run, event.target))):
         return ending
-    what, status = f"Resilience tests of {target_name(event)}", STATUS_OF_WORD[found.word]
+    what, status = f"Resilience tests of {target_name(event)}", STATUS_OF_WORD[found.tone]
     why = "the test pod was deleted (verified)"
-    return replace(ending, what=what, status=status, word=found.word.capitalize(), proof=found.reason, why=why)
+    return replace(ending, what=what, status=status, word=found.label.capitalize(), proof=found.reason, why=why)
 
 
 def _verdict_of_test(context: Context, run: str, target: str) -> Result | None:

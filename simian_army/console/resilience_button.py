@@ -90,7 +90,7 @@ class ResilienceButton(Struct):
         if error := test.thread.exception():
             return Answer("Not tested.", str(error), "inconclusive")
         result = test.thread.result()
-        return Answer(f"{result.word.capitalize()}.", str(result), STATUS_OF_WORD[result.word], test.notes)
+        return Answer(f"{result.label.capitalize()}.", str(result), STATUS_OF_WORD[result.tone], test.notes)
 
     def stop_all(self) -> None:
         """Stop the tests, and wait until their pods are deleted."""

@@ -277,6 +277,7 @@ class ResilienceReport(Value, omit_defaults=True):
     - ``no_request_succeeded``: the port serves HTTP, but no request to it has succeeded.
     - ``inconclusive``: how a route that worked at first stopped working without a failure of ours; otherwise empty.
     - ``successors``: for each route that the owner has declared gone, the route that replaces it.
+    - ``selected``: the tests that ``--only`` names, and the titles of the named dependencies that it excludes.
     """
 
     workload: str
@@ -296,6 +297,7 @@ class ResilienceReport(Value, omit_defaults=True):
     no_request_succeeded: bool = False
     inconclusive: str = ""
     successors: Mapping[str, str] = {}
+    selected: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:

@@ -6,13 +6,13 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
+from simian_army.core.resilience import ORIGINAL_COLUMNS
 from simian_army.core.text import age, counted
 from simian_army.report.model import Status
+from simian_army.results.dependency_effects import MAX_OTHERS
 from simian_army.results.dependency_impact import Dependent, Impact
-from simian_army.results.dependency_table import NOT_MEASURED
+from simian_army.results.dependency_table import NOT_MEASURED, merge_columns
 
-FAILURES = ("If it refuses", "If it hangs", "After a failover", "At startup")
-HEADS = ("Workload", "Owner", *FAILURES, "Tested")
 MEASURED, SELF_REPORTED, UNTESTED = "Measured", "Self-reported", "Known to use it, but untested"
 
 LIMITS = (
@@ -58,16 +58,36 @@ def summary(impact: Impact) -> str:
 
 def status_of(impact: Impact) -> Status:
     """Return the result's colour, which is green only if every known user was measured in full, and recently."""
-    found = {STATUS_OF_OUTCOME[each] for row in impact.measured for each in outcomes(row) if each != "not used"}
+    found = {
+        STATUS_OF_OUTCOME[each] for row in impact.measured for each in outcomes(row).values() if each != "not used"
+    }
     if "failed" in found:
         return "failed"
     is_partial = impact.self_reported or impact.untested or impact.gaps or any(row.outdated for row in impact.measured)
     return "passed" if found == {"passed"} and not is_partial else "inconclusive"
 
 
-def outcomes(row: Dependent) -> list[str]:
-    """Return a workload's cells under ``FAILURES``."""
-    return [each or NOT_MEASURED for each in row.effects.outcomes] if row.effects else []
+def outcomes(row: Dependent) -> dict[str, str]:
+    """Return a workload's cells, keyed by column."""
+    return {key: each or NOT_MEASURED for key, each in row.effects.outcomes.items()} if row.effects else {}
+
+
+def failures(workloads: Sequence[Dependent]) -> dict[str, str]:
+    """Return the heading of each column that these workloads have, by its key.
+
+    A published summary has no headings, so its keys stand in for them. Only the most common of those are shown.
+    """
+    columns = merge_columns([*(row.table.columns for row in workloads if row.table), ORIGINAL_COLUMNS])
+    headings = {column.key: column.heading.capitalize() for column in columns}
+    others = Counter(key for row in workloads if row.effects for key in row.effects.others)
+    for key, _ in others.most_common(MAX_OTHERS):
+        headings.setdefault(key, key.replace("_", " ").capitalize())
+    return headings | {"at_start": "At startup"}
+
+
+def heads(workloads: Sequence[Dependent]) -> tuple[str, ...]:
+    """Return the table's column headings."""
+    return ("Workload", "Owner", *failures(workloads).values(), "Tested")
 
 
 def tested(row: Dependent, now: datetime) -> str:
@@ -76,6 +96,8 @@ def tested(row: Dependent, now: datetime) -> str:
 
 
 def rows(workloads: Sequence[Dependent], now: datetime) -> Iterator[list[str]]:
-    """Yield the table's rows, under ``HEADS``."""
+    """Yield the table's rows, under ``heads``."""
+    keys = failures(workloads)
     for row in workloads:
-        yield [row.name, ", ".join(row.owners) or "-", *outcomes(row), tested(row, now)]
+        cells = outcomes(row)
+        yield [row.name, ", ".join(row.owners) or "-", *(cells.get(key, "") for key in keys), tested(row, now)]

@@ -251,7 +251,7 @@ def _cluster_of_last_test(ledger: SqlLedger, since: datetime) -> str:
 
 
 def _told(result: Result) -> str:
-    return f"{result.word}. {result}"
+    return f"{result.label}. {result}"
 
 
 def _workload(name: str, tested: WorkloadTests, today: WorkloadCoverage | None) -> Workload:

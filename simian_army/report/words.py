@@ -28,7 +28,7 @@ from simian_army.report.model import (
     Status,
 )
 from simian_army.results.measurements import Sample
-from simian_army.results.model import was_stopped
+from simian_army.results.model import is_incomplete_pass, was_stopped
 from simian_army.results.record import RAN_ITS_COURSE
 from simian_army.safety.identity import PLACES
 
@@ -58,7 +58,14 @@ ENDS = {
 
 def status_word(status: Status, verdict: Json) -> str:
     """Return the word that labels the result of a report or one of its sections."""
+    if is_incomplete_pass(verdict):
+        return "Incomplete"
     return "Stopped" if was_stopped(verdict) else STATUS_WORDS[status]
+
+
+def status_tone(status: Status, verdict: Json) -> Status:
+    """Return the status whose colour and sign go with ``status_word``."""
+    return "inconclusive" if is_incomplete_pass(verdict) else status
 
 
 def about_text(report: Report) -> str:

@@ -17,6 +17,7 @@ from simian_army.core.resilience import DependencyFacts
 from simian_army.core.text import quoted
 from simian_army.core.values import Value, replace
 from simian_army.results.dependency_effects import Effects
+from simian_army.results.dependency_table import facts_json
 
 _SERVICE = re.compile(r"([a-z0-9-]{1,63})/([a-z0-9-]{1,63})")
 _HOST = re.compile(r"[a-z0-9-]{1,63}(?:\.[a-z0-9-]{1,63}){1,20}")
@@ -113,5 +114,6 @@ _LISTS = ("measured", "self_reported", "untested")
 
 
 def _as_json(row: Dependent) -> dict[str, Any]:
-    effects = row.effects and {name: getattr(row.effects, name) for name in Effects.__struct_fields__}
-    return {**to_builtins(row), "effects": effects, "harm": list(row.harm)}
+    effects = row.effects and row.effects.outcomes
+    table = row.table and facts_json(row.table)
+    return {**to_builtins(row), "effects": effects, "table": table, "harm": list(row.harm)}

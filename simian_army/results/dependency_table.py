@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
-from simian_army.core.resilience import Cell, DependencyFacts, ResilienceReport, RouteFacts
+from msgspec import structs, to_builtins
+
+from simian_army.core.resilience import Cell, Column, DependencyFacts, ResilienceReport, RouteFacts
+from simian_army.core.text import counted
 from simian_army.core.values import Value
 
-HEADS = ("DEPENDENCY", "ROUTE", "IF IT REFUSES", "IF IT HANGS", "AFTER A FAILOVER", "AT STARTUP")
 NOT_MEASURED = "not measured"
 _NOTICEABLE = 1.0  # seconds
 _KINDS = {"works": "copes", "recovers": "copes", "serves": "copes", "hangs": "suffers", "stalls": "suffers"}
@@ -29,6 +32,18 @@ def measured_dependencies(report: ResilienceReport) -> list[DependencyFacts]:
     return [test.facts for test in report.tests if test.facts]
 
 
+def merge_columns(tables: Iterable[Sequence[Column]]) -> list[Column]:
+    """Return each column that any of the tables has. The widest table decides their order."""
+    widest_first = sorted(tables, key=len, reverse=True)
+    return list({column.key: column for columns in widest_first for column in columns}.values())
+
+
+def heads(dependencies: Sequence[DependencyFacts]) -> tuple[str, ...]:
+    """Return the table's column headings."""
+    columns = merge_columns(each.columns for each in dependencies)
+    return ("DEPENDENCY", "ROUTE", *(column.heading for column in columns), "AT STARTUP")
+
+
 def rows(dependencies: Sequence[DependencyFacts]) -> Iterator[tuple[str, ...]]:
     """Yield the table's rows as text."""
     return (tuple(entry.text for entry in row) for row in entries(dependencies))
@@ -36,12 +51,28 @@ def rows(dependencies: Sequence[DependencyFacts]) -> Iterator[tuple[str, ...]]:
 
 def entries(dependencies: Sequence[DependencyFacts]) -> Iterator[tuple[Entry, ...]]:
     """Yield the table's rows. A dependency's name and its effect on startup appear only in its first row."""
+    columns = merge_columns(each.columns for each in dependencies)
     for each in dependencies:
         name = Entry(f"{each.name} ({each.declared})" if each.declared else each.name, "name")
         at_start = Entry(each.at_start, _KINDS.get(each.at_start, "fails")) if each.at_start else Entry(NOT_MEASURED)
         for route in each.routes or (RouteFacts("none"),):
-            yield (name, Entry(route.path, "route"), *_cells(route), at_start)
+            own = dict(_cells(route, each.columns))
+            cells = (own.get(column.key, Entry("")) for column in columns)
+            yield (name, Entry(route.path, "route"), *cells, at_start)
             name = at_start = Entry("")
+
+
+def remarks(dependencies: Sequence[DependencyFacts]) -> Iterator[str]:
+    """Yield the sentences that follow the table."""
+    for each in dependencies:
+        yield from filter(None, (describe_attempts(each), _describe_pool(each)))
+
+
+def facts_json(facts: DependencyFacts) -> dict[str, Any]:
+    """Return a dependency's facts for JSON output, in which each cell is a key of its route."""
+    unmeasured = dict.fromkeys(column.key for column in facts.columns)
+    routes = [{"path": route.path, "uses": route.uses, **unmeasured, **route.cells} for route in facts.routes]
+    return {**to_builtins(facts), "routes": to_builtins(routes), "columns": list(map(structs.asdict, facts.columns))}
 
 
 def describe_attempts(dependency: DependencyFacts) -> str:
@@ -55,11 +86,24 @@ def describe_attempts(dependency: DependencyFacts) -> str:
     return f"{start} tried to connect {round(rate, 1) or rate:g} times a second, {trend}."
 
 
-def _cells(route: RouteFacts) -> tuple[Entry, Entry, Entry]:
-    if route.uses is False:
-        stalls = route.hang and route.hang.outcome == "stalls"
-        return Entry("not used"), Entry("stalls", "suffers") if stalls else Entry(""), Entry("")
-    return _entry(route.refused), _entry(route.hang), _entry(route.failover, is_recovery=True)
+def _describe_pool(dependency: DependencyFacts) -> str:
+    if (pool := dependency.pool) is None:
+        return ""
+    connections = f"{counted(pool.connections, 'connection')} to {dependency.name}"
+    caveat = " The pool may be larger; to fill it, raise resilience.burst." if pool.may_be_larger else ""
+    return f"A burst of {counted(pool.requests, 'request')} left {connections} open.{caveat}"
+
+
+def _cells(route: RouteFacts, columns: Sequence[Column]) -> Iterator[tuple[str, Entry]]:
+    """Yield the key and the entry of each cell that is not empty."""
+    for column in columns:
+        cell = route.cells.get(column.key)
+        if route.uses is not False:
+            yield column.key, _entry(cell, is_recovery=column.is_recovery)
+        elif cell and cell.outcome == "stalls":
+            yield column.key, Entry("stalls", "suffers")
+        elif column == columns[0]:
+            yield column.key, Entry("not used")
 
 
 def _entry(cell: Cell | None, *, is_recovery: bool = False) -> Entry:

@@ -58,7 +58,7 @@ def _tests_result(fault: FaultRecord) -> Result:
     if fault.end and fault.why.code is Code.YIELDED:
         so_far = f"; until then, the tests {found.reason}" if found.word == "failed" else ""
         return result("inconclusive", f"the test pod was deleted early, because {fault.why}{so_far}", "cut short")
-    if found.word == "failed" or (fault.report and fault.report.finished == len(fault.report.tests)):
+    if found.word in ("failed", "inconclusive") or (fault.report and fault.report.finished == len(fault.report.tests)):
         return found
     if fault.end is None:
         return result("inconclusive", "the tests have not finished", "unknown")

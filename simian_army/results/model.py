@@ -39,6 +39,7 @@ class Result(Value):
     - ``state``: a more detailed status, such as ``stuck``. Game days store it and include it in their JSON output.
     - ``later``: notes on what happened after the result was known. They do not change the result.
     - ``pods``: notes on pod readiness, restarts and terminations. They do not change the result either.
+    - ``missing``: the routes, dependencies and resilience tests that the user named, and that were not tested.
     """
 
     word: Word
@@ -47,23 +48,38 @@ class Result(Value):
     state: str = ""
     later: tuple[str, ...] = ()
     pods: tuple[str, ...] = ()
+    missing: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return " ".join((self.reason, *self.later))
+
+    @property
+    def is_complete(self) -> bool:
+        """True if there is a verdict, and everything that the user named was tested."""
+        return self.word in ("passed", "failed") and not self.missing
+
+    @property
+    def tone(self) -> Word:
+        """The result whose colour this one is shown in. An incomplete pass must not look like a pass."""
+        return "inconclusive" if is_incomplete_pass(self.as_json()) else self.word
 
     @property
     def label(self) -> str:
         """The result as shown to the user, such as ``passed``.
 
         A game day that was stopped is labelled ``stopped``, although JSON output reports it as ``inconclusive``.
+        Likewise, a pass with something ``missing`` is labelled ``incomplete``.
         """
+        if is_incomplete_pass(self.as_json()):
+            return "incomplete"
         return "stopped" if self.exit_code == INTERRUPTED else self.word
 
     def as_json(self) -> dict[str, Any]:
         """Return the result as it appears under ``verdict`` in every ``--json`` output."""
         later = {"later": list(self.later)} if self.later else {}
         pods = {"pods": list(self.pods)} if self.pods else {}
-        return {"result": self.word, "reason": self.reason, "exit_code": self.exit_code, **later, **pods}
+        missing = {"missing": list(self.missing)} if self.missing else {}
+        return {"result": self.word, "reason": self.reason, "exit_code": self.exit_code, **later, **pods, **missing}
 
 
 def result(word: Word, reason: str, state: str = "", later: Sequence[str] = ()) -> Result:
@@ -77,6 +93,11 @@ def result(word: Word, reason: str, state: str = "", later: Sequence[str] = ()) 
 def was_stopped(verdict: Mapping[str, Any]) -> bool:
     """Return True if a result, as serialised by ``Result.as_json``, belongs to a stopped game day or step."""
     return verdict.get("exit_code") == INTERRUPTED
+
+
+def is_incomplete_pass(verdict: Mapping[str, Any]) -> bool:
+    """Return True if a result, as serialised by ``Result.as_json``, passed without testing all that was named."""
+    return verdict.get("result") == "passed" and "missing" in verdict
 
 
 def worst(results: Iterable[Result]) -> Result | None:

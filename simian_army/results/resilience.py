@@ -3,33 +3,39 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import date
 
 from simian_army.core.printed_commands import kubectl
 from simian_army.core.resilience import ResilienceReport, VerifiedPatch, Weakness
 from simian_army.core.text import counted
+from simian_army.core.values import replace
 from simian_army.results.model import Result, result
+from simian_army.results.untested import not_covered, untested_named, untested_unnamed
+
+_NO_REQUEST_SUCCEEDED = (
+    "no request to the service succeeded; name a route that works with --request /PATH or the simian-army/request "
+    "annotation"
+)
 
 
 def report_result(report: ResilienceReport) -> Result:
     """Return the overall result of one workload's tests.
 
-    Tests that could not run count as neither passed nor failed.
+    Tests that could not run count as neither passed nor failed. If the user named them, the result is incomplete.
     """
-    found = [weakness.id for test in report.tests for weakness in test.weaknesses if not weakness.exempt]
-    passed = [test.title for test in report.tests if test.result == "passed"]
-    untested = [test.title for test in report.tests if test.result == "not tested"]
-    rest = f"; not tested: {', '.join(untested)}" if untested else ""
-    if found:
-        amount = "1 weakness" if len(found) == 1 else f"{len(found)} weaknesses"
-        return result("failed", f"found {amount}: {', '.join(dict.fromkeys(found))}{rest}")
-    if passed:
-        checks = (check for test in report.tests if test.result == "passed" for check in test.checks)
-        skipped = sum(check.result == "not tested" for check in checks)
-        rest = f" ({counted(skipped, 'check')} not tested){rest}" if skipped else rest
-        return result("passed", f"{counted(len(passed), 'test')} passed on a test pod: {', '.join(passed)}{rest}")
-    return result("not tested", "no test could be completed")
+    missing = tuple(untested_named(report))
+    if found := [weakness.id for test in report.tests for weakness in test.weaknesses if not weakness.exempt]:
+        outcome = result("failed", _describe_failure(report, found, missing))
+    elif report.inconclusive:
+        outcome = result("inconclusive", report.inconclusive, "inconclusive")
+    elif report.no_request_succeeded:
+        outcome = result("not tested", _NO_REQUEST_SUCCEEDED)
+    elif any(test.result == "passed" for test in report.tests):
+        outcome = result("passed", " ".join(_describe_pass(report, missing)))
+    else:
+        outcome = result("not tested", "no test could be completed")
+    return replace(outcome, missing=missing)
 
 
 def patch_command(patch: VerifiedPatch) -> str:
@@ -51,3 +57,23 @@ def annotate_command(workload: str, annotations: Mapping[str, str]) -> str:
     resource = "rollouts.argoproj.io" if kind == "Rollout" else "deployment"
     pairs = [f"{key}={value}" for key, value in sorted(annotations.items())]
     return kubectl("-n {} annotate --overwrite {} {}" + " {}" * len(pairs), namespace, resource, name, *pairs)
+
+
+def _describe_failure(report: ResilienceReport, found: Sequence[str], missing: Sequence[str]) -> str:
+    amount = "1 weakness" if len(found) == 1 else f"{len(found)} weaknesses"
+    untested = [*missing, *untested_unnamed(report)]
+    rest = f"; not tested: {', '.join(untested)}" if untested else ""
+    return f"found {amount}: {', '.join(dict.fromkeys(found))}{rest}"
+
+
+def _describe_pass(report: ResilienceReport, missing: Sequence[str]) -> Iterator[str]:
+    if missing:
+        yield f"Not tested: {', '.join(missing)}."
+    passed = [test for test in report.tests if test.result == "passed"]
+    rest = "" if any(test.dependency for test in passed) else "; no dependency was tested"
+    yield f"{counted(len(passed), 'test')} passed on a test pod: {', '.join(test.title for test in passed)}{rest}."
+    if outages := [round(test.facts.outage_seconds) for test in passed if test.facts and test.facts.outage_seconds]:
+        length = " to ".join(map(str, sorted({min(outages), max(outages)})))
+        yield f"{'The' if len(outages) == 1 else 'Each'} outage lasted {length} s."
+    if limits := ", ".join(not_covered(report)):
+        yield f"Not covered: {limits}."

@@ -58,9 +58,10 @@ def _tests_result(run: RunRecord) -> Result:
     counted = [(name, each) for name, each in results if each.word != "not tested"] or results
     found = worst(each for _, each in counted) or counted[0][1]
     same = [f"{name}: {each.reason}" for name, each in counted if each.word == found.word]
-    return replace(
-        found, reason=f"{len(same)} of {len(results)} workloads {found.word}. {join_first(same, NAMED, ' ')}"
-    )
+    missing = tuple(f"{what} of {name}" for name, each in results for what in each.missing)
+    rest = f"; not tested: {join_first(missing, NAMED)}" if missing and found.word != "not tested" else ""
+    reason = f"{len(same)} of {len(results)} workloads {found.word}{rest}. {join_first(same, NAMED, ' ')}"
+    return replace(found, reason=reason, missing=missing)
 
 
 def _untested_result(run: RunRecord) -> Result:

@@ -1,25 +1,98 @@
-"""List what a resilience test was meant to cover and did not, for ``simian test --fail-on not-tested``."""
+"""List what resilience tests did not cover, for their headline and for ``simian test --fail-on not-tested``."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator, Sequence
 
-from simian_army.core.resilience import ResilienceReport
+from simian_army.core.resilience import (
+    DEPENDENCY,
+    SHUTDOWN,
+    STARTUP,
+    CheckResult,
+    DependencyFacts,
+    ResilienceReport,
+    ResilienceTest,
+)
+from simian_army.core.text import counted
+
+DOES_NOT_APPLY = "does not apply"
+
+_TOPICS = {
+    "requests in flight": ("cuts-requests-in-flight",),
+    "new requests during shutdown": ("drops-requests-on-shutdown",),
+    "keep-alive connections": ("cuts-keep-alive-connections",),
+    "liveness probes": ("killed-while-starting", "liveness-follows-dependency", "liveness-starved"),
+    "readiness probes": ("ready-too-early", "readiness-follows-dependency"),
+}
+"""What a reader would expect a pass to cover, each with the checks that cover it."""
+
+_NEVER_COVERED = ("error replies", "background threads", "simultaneous failures")
 
 
-def untested_named(report: ResilienceReport, only: Collection[str]) -> Iterator[str]:
-    """Yield each route, dependency and test that an option or annotation named, and that has no result.
-
-    ``only`` has the names of the tests that the user selected.
-    """
+def untested_named(report: ResilienceReport) -> Iterator[str]:
+    """Yield each route, dependency and test that an option or annotation named, and that has no result."""
     yield from (f"route {path}" for path in report.unused_paths)
-    untested = [test for test in report.tests if test.result == "not tested"]
-    yield from (test.title for test in untested if test.source and test.source.is_named)
-    tested = {test.name for test in report.tests if test.result != "not tested"}
-    yield from (f"the {name} test" for name in dict.fromkeys(only) if name not in tested)
+    yield from (test.title for test in report.tests if _is_missing(test) and test.source and test.source.is_named)
+    tested = {test.name for test in report.tests if not _is_missing(test)}
+    for title in report.selected:
+        if title not in tested:
+            yield f"the {title} test" if title in (STARTUP, SHUTDOWN, DEPENDENCY) else title
+
+
+def untested_unnamed(report: ResilienceReport) -> list[str]:
+    """Return the titles of the tests without a result that ``untested_named`` does not list."""
+    unnamed = (test for test in report.tests if not (test.source and test.source.is_named))
+    return [test.title for test in unnamed if test.result == "not tested" and test.title not in report.selected]
 
 
 def untested_found(report: ResilienceReport) -> list[str]:
     """Return the dependencies that were found automatically, and have no result."""
     found = (test for test in report.tests if test.source and not test.source.is_named)
     return [test.title for test in found if test.result == "not tested"]
+
+
+def not_covered(report: ResilienceReport) -> Iterator[str]:
+    """Yield a few words for each limit of a pass, apart from those in ``untested_named``."""
+    planned = {test.name for test in report.tests}
+    yield from (name for name in (STARTUP, SHUTDOWN) if name not in planned)
+    yield from untested_unnamed(report)
+    passed = [test for test in report.tests if test.result == "passed"]
+    yield from _unchecked([check for test in passed for check in test.checks])
+    for facts in (test.facts for test in passed if test.facts):
+        yield from _unmeasured(facts)
+    if any(test.dependency for test in passed):
+        yield from _NEVER_COVERED
+
+
+def shown_result(check: CheckResult) -> str:
+    """Return a check's result as it is shown to a reader."""
+    return check.result if check.applies else DOES_NOT_APPLY
+
+
+def _is_missing(test: ResilienceTest) -> bool:
+    applies = not test.checks or any(check.applies for check in test.checks)
+    return applies and test.result == "not tested"
+
+
+def _unchecked(checks: Sequence[CheckResult]) -> Iterator[str]:
+    """Yield each topic for which no check has a result, and then the number of other checks that have none."""
+    skipped = [check for check in checks if check.applies and check.result == "not tested"]
+    for topic, ids in _TOPICS.items():
+        if {check.result for check in checks if check.id in ids} == {"not tested"}:
+            skipped = [check for check in skipped if check.id not in ids]
+            yield topic
+    if skipped:
+        yield counted(len(skipped), "untested check")
+
+
+def _unmeasured(facts: DependencyFacts) -> Iterator[str]:
+    routes = [route for route in facts.routes if route.uses is not False]
+    if not routes:
+        yield f"routes that use {facts.name}"
+    for column in facts.columns:
+        if any(route.cells.get(column.key) is None for route in routes):
+            yield f"{facts.name} {column.heading.lower()}"
+    if facts.at_start is None:
+        yield f"starting without {facts.name}"
+    if facts.pool and facts.pool.may_be_larger:
+        yield f"more than {counted(facts.pool.connections, 'connection')} to {facts.name}"

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from simian_army.core.values import replace
@@ -48,8 +50,16 @@ def simian(shop, *words):
 )
 def test_whatever_was_named_must_be_tested(shop, untested, words, titles, code):
     untested.update(titles)
-    done = simian(shop, "test", "shop/web", *words, *STRICT)
-    assert done.returncode == code, done
+    done = simian(shop, "test", "shop/web", *words, *STRICT, "--json")
+    assert (done.returncode, json.loads(done.stdout)["complete"]) == (code, code == 0), done
+
+
+@pytest.mark.slow
+def test_stored_run_is_still_incomplete(shop):
+    done = simian(shop, "test", "shop/web", "--dependency", "db", "--only", "shutdown", "--json")
+    document = json.loads(done.stdout)
+    assert (done.returncode, document["verdict"]["result"]) == (0, "passed")
+    assert "**Incomplete.** Not tested: dependency db." in simian(shop, "report", document["run"]).stdout
 
 
 @pytest.mark.slow

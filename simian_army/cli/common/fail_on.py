@@ -15,11 +15,11 @@ import typer
 from simian_army.app.context import Context
 from simian_army.cli.common import output
 from simian_army.core.errors import Refused
-from simian_army.core.resilience import DEPENDENCY, ResilienceReport
+from simian_army.core.resilience import ResilienceReport
 from simian_army.core.text import join_first
 from simian_army.core.values import Value
 from simian_army.results.model import EXIT_CODES, Result, result
-from simian_army.results.untested import untested_found, untested_named
+from simian_army.results.untested import untested_found
 
 
 class FailOn(StrEnum):
@@ -75,15 +75,12 @@ class Strictness(Value):
         if found.word == "not tested":
             output.print_error(f"--fail-on {self.fail_on}: nothing was tested")
             return EXIT_CODES["failed"]
-        excluded = self.dependencies if self.only and DEPENDENCY not in self.only else ()
-        missing = [f"{DEPENDENCY} {name}" for name in excluded]
         for report in reports:
-            missing += untested_named(report, self.only)
             if titles := untested_found(report):
                 output.note(f"warning: found, but not tested: {join_first(titles, 10)}")
-        if missing:
-            output.print_error(f"--fail-on {self.fail_on}: not tested: {join_first(missing, 10)}")
-        return EXIT_CODES["failed"] if missing else found.exit_code
+        if found.missing:
+            output.print_error(f"--fail-on {self.fail_on}: not tested: {join_first(found.missing, 10)}")
+        return EXIT_CODES["failed"] if found.missing else found.exit_code
 
 
 def run_test(

@@ -22,6 +22,7 @@ from simian_army.cli.common.result import print_result
 from simian_army.core.clock import SystemClock
 from simian_army.core.errors import UsageError
 from simian_army.core.resilience import ResilienceReport, ResilienceTest
+from simian_army.core.selected_tests import selected_tests
 from simian_army.core.subjects import Location
 from simian_army.core.threads import stop_on_signals
 from simian_army.core.values import replace
@@ -56,7 +57,9 @@ def run_process_tests(
         raise UsageError(
             f"port {service.port} is already in use; stop the process that listens there, or change --port"
         )
-    with plan_tests(service, choices) as planned:
+    selected = selected_tests(options.only, *options.dependencies.values())
+    with plan_tests(service, choices) as plan:
+        planned = replace(plan, report=replace(plan.report, selected=selected))
         tests, found = (planned.report, _DRY_RUN) if dry_run else _run(planned, printer, clock)
     run = f"{SCOPE}-{secrets.token_hex(4)}"
     document = as_document(tests.name, RunRecord(run, planned_tests=[tests]), found, printer.today)
@@ -82,7 +85,7 @@ def _run(planned: LocalPlan, printer: ProgressPrinter, clock: SystemClock) -> tu
     with _stop_on_signals_or_hangup() as stop, output.working("starting ..."):
         tests = run_tests(planned, Host(clock, Path(path), output.note), printer.show_report, stop)
     found = report_result(tests)
-    if found.word == "failed" or tests.finished == len(tests.tests):
+    if found.word in ("failed", "inconclusive") or tests.finished == len(tests.tests):
         return tests, replace(found, reason=reword(found.reason))
     why = "the command was interrupted" if stop.is_set() else "resilience.timeout expired"
     return tests, result("inconclusive", f"the tests were stopped before they finished: {why}", "cut short")

@@ -170,7 +170,9 @@ def print_run_result(
     """
     found = with_left(run_result(record), not_reverted)
     if options.as_json:
-        ending, steady_state = {"gaps": record.gaps, "verdict": found.as_json()}, steady_state_json(record)
+        complete = {"complete": found.is_complete} if record.test_reports else {}
+        ending = {"gaps": record.gaps, "verdict": found.as_json(), **complete}
+        steady_state = steady_state_json(record)
         if summary:
             output.dump({**summary, **ending})
         if steady_state or not summary:  # released versions print the steady state as a separate document

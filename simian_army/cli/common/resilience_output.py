@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import date
 from typing import Any
 
-from msgspec import Struct, field, to_builtins
+from msgspec import Struct, field, structs
 
 from simian_army.actions.resilience import patch_yaml
 from simian_army.cli.common import output
 from simian_army.cli.common.events import print_summary
 from simian_army.cli.common.result import COLORS, print_result
+from simian_army.core.experiments import Experiment
+from simian_army.core.log_lines import safe_line
 from simian_army.core.manual_pages import manual_page
 from simian_army.core.model import Verdict
 from simian_army.core.resilience import DependencyFacts, ResilienceReport, ResilienceTest, VerifiedPatch, Weakness
@@ -31,6 +33,8 @@ OPTING_IN = (
     "containers, connects to the real dependencies, and may consume from queues. If that is safe, run:"
 )
 GITOPS = "If you deploy with GitOps, commit the label to the manifest instead, or the next sync may remove it."
+
+_ROW_COLORS = {str(word): color for word, color in COLORS.items()} | {"n/a": ""}
 
 
 class ProgressPrinter(Struct):
@@ -92,8 +96,11 @@ class ProgressPrinter(Struct):
             self._print_weaknesses(report, test)
             if not test.weaknesses:
                 _print_row(report, test, test.result, test.evidence)
-            for reason, names in _skipped_checks(test).items():
+            for reason, names in _skipped_checks(test, applies=True).items():
                 _print_row(report, test, "not tested", f"{', '.join(names)}: {reason}")
+            for reason, names in _skipped_checks(test, applies=False).items():
+                verb = "does" if len(names) == 1 else "do"
+                _print_row(report, test, "n/a", f"{', '.join(names)} {verb} not apply: {reason}")
         for note in report.notes[self._notes :]:
             output.say(note, hang=0)
         self.printed, self._notes = max(count, self.printed or 0), len(report.notes)
@@ -124,22 +131,20 @@ def ineligible_json(denial: Verdict, remedy: str) -> dict[str, Any]:
 def as_document(name: str, record: RunRecord, found: Result, today: date) -> dict[str, Any]:
     """Return the output of ``simian test --json``."""
     report = next(iter(record.test_reports), ResilienceReport(""))
-    keys = ("name", "dependency", "result", "evidence", "seconds")
     return {
         "verdict": found.as_json(),
+        "complete": found.is_complete,
         "run": record.run,
         "workload": report.name or name,
         "revision": report.revision,
         "notes": report.notes,
         "expected_seconds": report.expected,
-        "tests": [
-            {key: getattr(test, key) for key in keys}
-            | {"checks": [{"id": each.id, "result": each.result, "evidence": each.evidence} for each in test.checks]}
-            for test in report.tests
-        ],
+        "tests": list(map(_test_json, report.tests)),
         "weaknesses": [_weakness_json(report, test, each, today) for test in report.tests for each in test.weaknesses],
         "dependencies": [
-            to_builtins(test.facts or DependencyFacts(test.dependency)) for test in report.tests if test.dependency
+            dependency_table.facts_json(test.facts or DependencyFacts(test.dependency))
+            for test in report.tests
+            if test.dependency
         ],
         "discovery": discovery_json(report),
     }
@@ -158,24 +163,51 @@ def _duration(report: ResilienceReport) -> Iterator[str]:
 def _print_row(report: ResilienceReport, test: ResilienceTest, result: Word | str, text: str) -> None:
     width = max(len(each.title) for each in report.tests)
     line = f"  {'FAILED' if result == 'failed' else result:<10}  {test.title:<{width}}  {text}"
-    output.say(line, next((color for word, color in COLORS.items() if word == result), "yellow"), hang=width + 16)
+    output.say(line, _ROW_COLORS.get(result, "yellow"), hang=width + 16)
 
 
-def _skipped_checks(test: ResilienceTest) -> dict[str, list[str]]:
-    """Return the IDs of the checks that were not tested, by reason, unless the test's own row gives that reason."""
+def _skipped_checks(test: ResilienceTest, *, applies: bool) -> dict[str, list[str]]:
+    """Return the IDs of the checks that were not tested, by reason, unless the test's own row explains them."""
     skipped: dict[str, list[str]] = {}
     for check in test.checks:
-        if check.result == "not tested" and (test.weaknesses or check.evidence not in test.evidence):
+        is_explained = applies and not test.weaknesses and check.evidence in test.evidence
+        if check.result == "not tested" and check.applies == applies and not is_explained:
             skipped.setdefault(check.evidence, []).append(check.id)
     return skipped
 
 
 def _print_table(report: ResilienceReport) -> None:
-    if dependencies := dependency_table.measured_dependencies(report):
+    if not (dependencies := dependency_table.measured_dependencies(report)):
+        return
+    whole = [dependency_table.heads(dependencies), *dependency_table.rows(dependencies)]
+    tables = [whole] if _fits(whole) else [table for each in dependencies for table in _narrow_tables(each)]
+    for heads, *rows in tables:
         output.say("")
-        output.grid(dependency_table.HEADS, dependency_table.rows(dependencies))
-        for sentence in filter(None, map(dependency_table.describe_attempts, dependencies)):
-            output.say(sentence, hang=0)
+        output.grid(list(map(safe_line, heads)), rows)
+    for remark in dependency_table.remarks(dependencies):
+        output.say(remark, hang=0)
+
+
+def _narrow_tables(dependency: DependencyFacts) -> Iterator[list[tuple[str, ...]]]:
+    """Yield a dependency's table with rows and columns swapped, in as many parts as its routes need."""
+    heads = dependency_table.heads([dependency])
+    first, *others = dependency_table.rows([dependency])
+    columns = [heads, first]
+    for route in others:
+        if _fits(_transpose([*columns, route])):
+            columns.append(route)
+        else:
+            yield _transpose(columns)
+            columns = [heads, (first[0], *route[1:-1], first[-1])]  # repeats the name and the startup
+    yield _transpose(columns)
+
+
+def _transpose(rows: Sequence[Sequence[str]]) -> list[tuple[str, ...]]:
+    return list(zip(*rows, strict=True))
+
+
+def _fits(rows: Sequence[Sequence[str]]) -> bool:
+    return len(output.GAP.join(max(column, key=len) for column in _transpose(rows))) <= output.width()
 
 
 def _print_fixes(report: ResilienceReport, today: date) -> None:
@@ -224,6 +256,23 @@ def _why(weakness: Weakness) -> str:
     return check.why if check else ""
 
 
+def _test_json(test: ResilienceTest) -> dict[str, Any]:
+    return {
+        **{key: getattr(test, key) for key in ("name", "dependency", "result", "evidence", "seconds")},
+        "checks": list(map(structs.asdict, test.checks)),
+        "experiments": [
+            _experiment_json(each.experiment)
+            | {"found": each.found, "ruled_out": each.ruled_out, "problem": each.problem}
+            for each in test.experiments
+        ],
+    }
+
+
+def _experiment_json(experiment: Experiment) -> dict[str, Any]:
+    """Return an experiment with every key, whereas its stored form omits defaults."""
+    return structs.asdict(experiment) | {"conditions": structs.asdict(experiment.conditions)}
+
+
 def _weakness_json(report: ResilienceReport, test: ResilienceTest, weakness: Weakness, today: date) -> dict[str, Any]:
     patch = weakness.patch
     fix = {
@@ -239,6 +288,7 @@ def _weakness_json(report: ResilienceReport, test: ResilienceTest, weakness: Wea
         "dependency": test.dependency,
         "exempt": weakness.exempt,
         "evidence": weakness.evidence,
+        "experiments": list(map(_experiment_json, weakness.experiments)),
         "why": _why(weakness),
         "manual": _manual_section(weakness),
         "fix": fix,

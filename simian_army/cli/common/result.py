@@ -32,7 +32,7 @@ def print_result(result: Result, before: str = "") -> None:
     for note in result.pods:
         say(note)
     word = f"{before}{result.label}"
-    say(f"{word[:1].upper()}{word[1:]}. {result}", COLORS[result.word])
+    say(f"{word[:1].upper()}{word[1:]}. {result}", COLORS[result.tone])
     if result.state == STUCK:
         say(f"Run `{simian('status')}` to see which change was not reverted and how to repair the target.")
 
@@ -50,9 +50,8 @@ class LastRun(Value):
     running: str = ""
 
     def __str__(self) -> str:
-        return (
-            f"{self.fired.run} of {self.fired.entry}, {self.at}: {self.running or f'{self.result.word}. {self.result}'}"
-        )
+        state = self.running or f"{self.result.label}. {self.result}"
+        return f"{self.fired.run} of {self.fired.entry}, {self.at}: {state}"
 
     def as_json(self) -> dict[str, Any]:
         """Return the run as data for ``--json``."""

@@ -127,7 +127,7 @@ def _describe(event: AuditEvent, faults: Sequence[FaultRecord], detail: str) -> 
             return "FaultUnknown", f"It is not known whether a Simian Army test ({what}) took effect: {detail}"
     is_stopped = fault.early or EndData.of(event).is_forced
     if verdict := _verdict(fault):
-        text = f"Resilience test of {fault.name}: {verdict.word}: {one_line(verdict.reason, 700)}"
+        text = f"Resilience test of {fault.name}: {verdict.label}: {one_line(verdict.reason, 700)}"
         return "FaultStopped" if is_stopped else "FaultEnded", text
     if is_stopped:
         return "FaultStopped", f"A Simian Army test ({what}) was stopped: {one_line(fault.why.text, 200)}"

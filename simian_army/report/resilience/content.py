@@ -25,6 +25,7 @@ from simian_army.resilience.registry import all_checks
 from simian_army.results.dependency_table import measured_dependencies
 from simian_army.results.exemptions import accept_command
 from simian_army.results.resilience import patch_command
+from simian_army.results.untested import DOES_NOT_APPLY, shown_result
 
 ToYaml: TypeAlias = Callable[[VerifiedPatch], str]
 """Returns a patch as YAML. It is an argument because reports sit below the package that knows YAML."""
@@ -35,6 +36,7 @@ STATUS_OF_ROW: Mapping[str, Status] = {
     "outdated": "inconclusive",
     "passed": "passed",
     "not tested": "skipped",
+    DOES_NOT_APPLY: "skipped",
 }
 """The results that a row can have, worst first, each with its status. Only the console shows ``outdated``."""
 
@@ -116,6 +118,11 @@ class Results(Value):
         counts = Counter(row.result for test in self.tests for row in test.rows)
         return {result: counts[result] for result in STATUS_OF_ROW if counts[result]}
 
+    def count_text(self, result: str) -> str:
+        """Return the number of rows with a result in words, such as ``3 passed``."""
+        count = self.counts[result]
+        return f"{count} {'do not apply' if result == DOES_NOT_APPLY and count > 1 else result}"
+
 
 def results_of(report: ResilienceReport, today: date, to_yaml: ToYaml) -> Results:
     """Return what to show about one report. ``today`` dates the exemptions that are suggested."""
@@ -139,7 +146,7 @@ def rows_of(report: ResilienceReport, test: ResilienceTest) -> Iterator[Row]:
     """Yield a row for each check, or a single one if the whole test could not run."""
     found = {weakness.id: weakness for weakness in test.weaknesses}
     checks = test.checks or _derived_checks(test)
-    if all((each.result, each.evidence) == ("not tested", test.evidence) for each in checks):
+    if all((shown_result(each), each.evidence) == ("not tested", test.evidence) for each in checks):
         yield Row("All checks", test.result, test.evidence)
         return
     if not test.checks and not found:
@@ -148,7 +155,7 @@ def rows_of(report: ResilienceReport, test: ResilienceTest) -> Iterator[Row]:
         name, evidence = check.id, check.evidence
         goal = known.goal if (known := all_checks().get(name)) and known.goal else name
         if not (weakness := found.get(name)):
-            yield Row(goal, check.result, evidence, name)
+            yield Row(goal, shown_result(check), evidence, name)
         elif weakness.exempt:
             yield Row(goal, "exempt", f"{evidence}; {weakness.exempt}", name, _anchor(report, test, weakness))
         else:

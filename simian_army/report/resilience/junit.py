@@ -11,6 +11,7 @@ from simian_army.report.resilience import heading
 from simian_army.report.resilience.content import Results, ShownWeakness, ToYaml, results_of
 from simian_army.report.runs import with_result
 from simian_army.results.model import Result
+from simian_army.results.untested import DOES_NOT_APPLY
 
 
 def write_report(report: Report, to_yaml: ToYaml) -> str:
@@ -23,12 +24,16 @@ def write_report(report: Report, to_yaml: ToYaml) -> str:
 
 
 def _cases(workload: TestedWorkload, results: Results) -> Iterator[CheckResult]:
+    if missing := ", ".join(workload.result.missing):
+        yield CheckResult(f"named tests of {workload.report.name}", "skipped", f"Incomplete. Not tested: {missing}.")
     weaknesses = {each.anchor: each for each in results.weaknesses}
     for shown in results.tests:
         for row in shown.rows:
             name = f"{shown.test.title} of {workload.report.name}{f': {row.id}' if row.id else ''}"
             found = weaknesses.get(row.anchor)
             reason = f"{row.evidence}. {_advice(found)}" if found and row.result == "failed" else row.evidence
+            if row.result == DOES_NOT_APPLY:
+                reason = f"{DOES_NOT_APPLY}: {reason}"
             yield CheckResult(name, row.status, reason, shown.test.seconds / len(shown.rows))
 
 

@@ -28,7 +28,7 @@ def write_report(report: Report, to_yaml: ToYaml) -> str:
     ]
     for workload in workloads:
         if not only:
-            parts += [f"## {_name(workload)}", f"**{workload.result.word.capitalize()}.** {text(workload.result)}"]
+            parts += [f"## {_name(workload)}", f"**{workload.result.label.capitalize()}.** {text(workload.result)}"]
         parts += _results(results_of(workload.report, today, to_yaml), "##" if only else "###")
         parts.append(bullets(*map(text, workload.report.notes)))
     parts.append(
@@ -55,8 +55,9 @@ def _results(results: Results, level: str) -> Iterator[str]:
     if results.dependencies:
         yield f"{level} Dependencies"
         yield heading.DEPENDENCY_HINT
-        yield table([head.lower() for head in dependency_table.HEADS], dependency_table.rows(results.dependencies))
-        yield from map(text, map(dependency_table.describe_attempts, results.dependencies))
+        heads = [head.lower() for head in dependency_table.heads(results.dependencies)]
+        yield table(heads, dependency_table.rows(results.dependencies))
+        yield from map(text, dependency_table.remarks(results.dependencies))
     for shown in results.weaknesses:
         yield f"{level} {'Exempt' if shown.weakness.exempt else 'Weakness'}: {text(shown.title)}"
         yield from _weakness(shown)

@@ -11,6 +11,7 @@ from simian_army.core.model import Json, Target
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import simian
 from simian_army.core.resilience import DEPENDENCY, SHUTDOWN, STARTUP, TEST_POD, ResilienceReport
+from simian_army.core.selected_tests import selected_tests
 from simian_army.core.subjects import REVISION
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
@@ -130,6 +131,7 @@ def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, loo
         workload=target.group,
         revision=str(target.facts.get(REVISION) or ""),
         tests=plan.tests,
+        selected=selected_tests(*map(params.get, ("only", "dependencies", "optional", "required"))),
         notes=(*notes, *plan.notes()),
         expected=plan.expected,
         time_limit=plan.time_limit,
