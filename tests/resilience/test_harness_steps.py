@@ -92,6 +92,7 @@ class Rig:
         return server.sockets[0].getsockname()[1]
 
     async def _echo(self, reader, writer):
+        self.last_caller = writer.get_extra_info("peername")[1]
         while (data := await reader.read(100)) not in (b"", b"quit"):
             writer.write({b"large": bytes(1_000_000), b"migrate": b""}.get(data, data))
 
@@ -132,6 +133,11 @@ def test_unreachable_host_is_silent_until_it_returns(rig):
     fresh = rig.connect()
     fresh.send(b"ping")
     assert rig.received(fresh, 0.01) == b"ping"
+
+
+def test_proxy_knows_the_ports_of_its_own_connections(rig):
+    rig.connect()
+    assert rig.sidecar.proxy.own_ports == {rig.last_caller}
 
 
 def test_reset_spares_connections_opened_after_a_failover(rig):

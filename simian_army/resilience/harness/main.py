@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import asyncio.sslproto
 import contextlib
 import functools
 import os
+import resource
 import signal
 import socket
 
@@ -19,10 +21,17 @@ from simian_army.resilience.harness.messages import (
 from simian_army.resilience.harness.sidecar import Sidecar
 
 _LONGEST_HEADER = 16_384
+_TLS_BUFFER = 4096
+"""Since Python 3.11, asyncio allocates 256 KiB per TLS connection, so 200 waiting requests would exceed 64Mi."""
 
 
 def main() -> None:
     """Run the sidecar that the environment describes, until shortly after SIGTERM."""
+    asyncio.sslproto.SSLProtocol.max_size = _TLS_BUFFER
+    # A waiting request takes two file descriptors, and a container may start with a soft limit of 1,024.
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.suppress(OSError, ValueError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     asyncio.run(_run())
 
 

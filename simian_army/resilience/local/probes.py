@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Mapping
+from urllib.parse import urljoin, urlsplit, urlunsplit
 
 from msgspec import Struct
 
@@ -12,9 +13,20 @@ from simian_army.resilience.harness import clock
 from simian_army.resilience.harness.client import Client
 from simian_army.resilience.harness.messages import CONNECT, Spec
 from simian_army.resilience.harness.proxy import Proxy
+from simian_army.resilience.harness.response import Response
 from simian_army.resilience.local.addresses import LOOPBACK
 
 _PORT_POLL = 0.1
+_STARTUP_POLL = 0.5
+"""The kubelet also probes an unready container whenever it syncs the pod, so traffic can arrive within a period."""
+
+_MAX_REQUESTS = 10
+"""The kubelet fails a probe whose tenth response is still a redirect."""
+
+_BROKEN_REDIRECT = -1
+_REJECTIONS = (400, 401, 403, 404, 421, _BROKEN_REDIRECT)
+"""How servers reject a request that lacks credentials, the right Host, or X-Forwarded-Proto."""
+
 _MARGIN = 4.0
 """How long a probe's effect may take to be noticed."""
 
@@ -33,20 +45,32 @@ class Probe(Value):
         return self.failure_threshold * max(self.period, self.timeout) + self.timeout + _MARGIN
 
 
+def request_head(port: int, path: str, headers: Mapping[str, str]) -> str:
+    """Return a raw HTTP request to a local port. ``headers`` override the defaults."""
+    given = {name.title(): value for name, value in headers.items()}
+    merged = {"Host": f"localhost:{port}", "User-Agent": "simian-army", "Accept": "*/*", **given}
+    lines = "".join(f"{name}: {value}\r\n" for name, value in merged.items())
+    return f"GET {path} HTTP/1.1\r\n{lines}\r\n"
+
+
 class Prober(Struct):
     """Runs the probes of one process, and stores their effects.
 
-    - ``head``: returns the raw HTTP request for a path.
+    - ``headers``: those of the routes. As in a cluster, probes do not get them, except for the paths in
+      ``needs_headers``, which the service rejects otherwise. In a cluster, those probes would have ``httpHeaders``.
     - ``first_ready``: the Unix time at which the process first became ready, or 0.
     - ``is_dead``: True once the liveness probe has reached its failure threshold.
     """
 
     port: int
-    head: Callable[[str], str]
+    headers: Mapping[str, str] = {}
+    needs_headers: list[str] = []
     is_listening: bool = False
     is_ready: bool = False
     first_ready: float = 0.0
     is_dead: bool = False
+    _has_passed: set[str] = set()
+    _uses_tls: dict[int, bool] = {}
 
     async def watch_readiness(self, probe: Probe | None) -> None:
         """Follow the readiness probe. Without one, the process is ready once its port is open."""
@@ -54,7 +78,7 @@ class Prober(Struct):
             await self.watch_port()
             self.is_ready, self.first_ready = True, clock.now()
             return
-        async for failures in self._failures(probe):
+        async for failures in self._failures(probe, is_readiness=True):
             self.is_ready = not failures or (self.is_ready and failures < probe.failure_threshold)
             if self.is_ready and not self.first_ready:
                 self.first_ready = clock.now()
@@ -71,22 +95,63 @@ class Prober(Struct):
     async def watch_port(self) -> None:
         """Return once the port accepts a connection."""
         client = Client(LOOPBACK, Spec(self.port), Proxy(()))
-        while not await _succeeds(client, CONNECT):  # noqa: ASYNC110 - there is no event for this
+        while (await client.start(CONNECT)).has_failed:
+            client.finished.clear()
             await asyncio.sleep(_PORT_POLL)
         self.is_listening = True
 
-    async def _failures(self, probe: Probe) -> AsyncIterator[int]:
+    async def _failures(self, probe: Probe, *, is_readiness: bool = False) -> AsyncIterator[int]:
         """Probe once in every period, and yield how many times in a row that has failed."""
-        spec = Spec(self.port, [self.head(probe.path)], timeout=probe.timeout)
-        client, failures, began = Client(LOOPBACK, spec, Proxy(())), 0, clock.now()
+        failures = 0
+        began = clock.now()
         while True:
-            await asyncio.sleep(began + probe.period - clock.now())
+            period = min(_STARTUP_POLL, probe.period) if is_readiness and not self.first_ready else probe.period
+            await asyncio.sleep(began + period - clock.now())
             began = clock.now()
-            failures = 0 if await _succeeds(client, 0) else failures + 1
+            failures = 0 if await self._passes(probe) else failures + 1
             yield failures
 
+    async def _passes(self, probe: Probe) -> bool:
+        status = await self._final_status(probe, self.headers if probe.path in self.needs_headers else {})
+        may_need_headers = self.headers and status in _REJECTIONS and probe.path not in self._has_passed
+        if may_need_headers:
+            status = await self._final_status(probe, self.headers)
+        if not 200 <= status < 400:
+            return False
+        if may_need_headers and probe.path not in self.needs_headers:
+            self.needs_headers.append(probe.path)
+        self._has_passed.add(probe.path)
+        return True
 
-async def _succeeds(client: Client, route: int) -> bool:
-    client.start(route)
-    await asyncio.gather(*client.pending)
-    return not client.finished.pop().has_failed
+    async def _final_status(self, probe: Probe, headers: Mapping[str, str]) -> int:
+        """Follow redirects to the same host, and return the last status, ``_BROKEN_REDIRECT``, or 0 after an error."""
+        deadline = clock.now() + probe.timeout
+        url = f"http://localhost:{self.port}{probe.path}"
+        for redirects in range(_MAX_REQUESTS):
+            try:
+                response = await self._get(url, headers, deadline - clock.now())
+                if redirects and not response.status:
+                    break
+                url = urljoin(url, response.location)
+                if not response.location or urlsplit(url).hostname not in ("localhost", LOOPBACK):
+                    return response.status
+            except ValueError:  # the redirect's target is not a valid URL
+                break
+        return _BROKEN_REDIRECT
+
+    async def _get(self, url: str, headers: Mapping[str, str], seconds: float) -> Response:
+        """Return the response from a local URL. Its status is 0 after an error."""
+        parts = urlsplit(url)
+        is_https = parts.scheme == "https"
+        port = parts.port or (443 if is_https else 80)
+        path = urlunsplit(("", "", parts.path or "/", parts.query, ""))
+        head = request_head(port, path, headers if port == self.port else {})
+        client = Client(LOOPBACK, Spec(port, [head], is_https or self._uses_tls.get(port, False), seconds), Proxy(()))
+        client.has_responded = port in self._uses_tls
+        task = client.start(0)
+        attempt = client.pending[task]
+        if (await task).error:
+            return Response()
+        if client.has_responded:
+            self._uses_tls[port] = client.tls
+        return attempt.response

@@ -56,7 +56,8 @@ class RunningProcess(Replica):
         self._planned, self._service, self._setup, self._host = planned, planned.service, setup, host
         self._redirect = planned.redirects.get(setup.dependency)
         self._liveness = None if NoLivenessProbes() in setup.fixes else self._service.liveness
-        self._prober, self._lines = Prober(self._service.port, self._service.head), deque[str]()
+        self._prober = Prober(self._service.port, self._service.headers)
+        self._lines = deque[str]()
         self._process: Process | None = None
         self._restart: Restart | None = None
         self._is_stopping = self._has_seen_failure = self._is_slow = False
@@ -92,6 +93,11 @@ class RunningProcess(Replica):
             self._process.kill(after=CLEANUP_GRACE)
         self._sidecar.stops_at = 0.0
         wait([self._thread], _THREAD_LIMIT)
+
+    @property
+    def probes_need_headers(self) -> bool:
+        """True if the service rejected a probe until that was sent with the routes' headers."""
+        return bool(self._prober.needs_headers)
 
     def now(self) -> float:
         return self.clock.now().timestamp()
@@ -198,6 +204,7 @@ class Processes(Struct):
     host: Host
     progress: Progress
     _current: RunningProcess | None = None
+    _has_warned: bool = False
 
     def start(self, setup: Setup) -> RunningProcess:
         self.close()
@@ -215,4 +222,10 @@ class Processes(Struct):
         """End the current process and its group."""
         if self._current:
             self._current.remove()
+            if self._current.probes_need_headers and not self._has_warned:
+                self._has_warned = True
+                self.host.notify(
+                    "a probe passes only with the --header values, so it was sent with them; "
+                    "in a cluster, set them in the probe's httpHeaders"
+                )
         self._current = None

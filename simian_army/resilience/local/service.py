@@ -11,7 +11,7 @@ from pathlib import PurePath
 from simian_army.core.resilience import ResilienceReport
 from simian_army.core.values import Value
 from simian_army.resilience.local.addresses import LOOPBACK, Command
-from simian_army.resilience.local.probes import Probe
+from simian_army.resilience.local.probes import Probe, request_head
 
 SCOPE, KIND = "local", "Process"
 """The namespace and the kind of a local process in reports and exemptions."""
@@ -36,10 +36,7 @@ class Service(Value):
 
     def head(self, path: str) -> str:
         """Return the raw HTTP request for a path."""
-        given = {name.title(): value for name, value in self.headers.items()}
-        headers = {"Host": f"localhost:{self.port}", "User-Agent": "simian-army", "Accept": "*/*", **given}
-        lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-        return f"GET {path} HTTP/1.1\r\n{lines}\r\n"
+        return request_head(self.port, path, self.headers)
 
     def is_port_in_use(self) -> bool:
         """Return whether any process accepts connections on the port."""

@@ -7,13 +7,16 @@ import asyncio
 import functools
 import socket
 import ssl
+import subprocess
 import sys
 from contextlib import asynccontextmanager, closing, suppress
+from pathlib import Path
 
+import msgspec
 import pytest
 
 from simian_army.resilience.harness.client import Client
-from simian_army.resilience.harness.kernel_tables import KernelTables
+from simian_army.resilience.harness.kernel_tables import ESTABLISHED, Activity, KernelTables, Socket, read_activity
 from simian_army.resilience.harness.messages import (
     CLOSED,
     CONNECT,
@@ -28,6 +31,9 @@ from simian_army.resilience.harness.messages import (
     UNFINISHED,
     Forward,
     Spec,
+    Step,
+    Tick,
+    encode,
 )
 from simian_army.resilience.harness.proxy import Proxy, unsupported_modes
 from simian_army.resilience.kubernetes.harness_command import harness_command
@@ -111,6 +117,12 @@ def test_program_runs_on_a_stock_image():
         (CHUNKS + b"0\r\nChecksum: 1\r\n\r\n", 200, "", False),
         (CHUNKS, 200, TRUNCATED, False),
         (OK[:-1], 200, TRUNCATED, False),
+        (OK.replace(b": 2", b": 2, 2"), 200, "", False),
+        (OK.replace(b": 2", b": -2"), 200, NOT_HTTP, False),
+        (OK.replace(b": 2", b": 1\r\nContent-Length: 2"), 200, NOT_HTTP, False),
+        (OK.replace(b"OK", b"OK\r\nConnection: close\r\nConnection: upgrade"), 200, "", True),
+        (CHUNKS + b"-2\r\n0\r\n\r\n", 200, NOT_HTTP, False),
+        (b"HTTP/1.1 101 Switching Protocols\r\n\r\n", 101, NOT_HTTP, False),
         (b"", 0, CLOSED, False),
         (b"-ERR unknown command\r\n", 0, NOT_HTTP, False),
     ],
@@ -165,6 +177,117 @@ def test_network_tables_give_refusals_and_outside_peers(tmp_path):
     is_open = {("10.96.0.7", 6379): True, ("10.96.0.8", 80): False, ("10.96.0.9", 5432): True}
     assert (tables.refusals(), tables.peers()) == (37, is_open)
     assert (missing.refusals(), missing.peers()) == (-1, {})
+
+
+def test_our_own_connections_are_not_peers(tmp_path):
+    (tmp_path / "tcp").write_text("0: 0500C80A:D001 0700600A:18EB 01\n1: 0500C80A:D002 0800600A:18EB 01")
+    tables = KernelTables(str(tmp_path))
+    tables.own_ports = {0xD001}
+    assert tables.peers() == {("10.96.0.8", 6379): True}
+
+
+def test_tables_without_closed_connections_are_recognised(tmp_path):
+    (tmp_path / "tcp").write_text("0: 0500C80A:D001 0700600A:18EB 01")
+    assert not KernelTables(str(tmp_path)).sees_closed
+
+
+@pytest.mark.parametrize(
+    ("history", "is_busy"),
+    [
+        pytest.param([Activity(9, 8, 8)], False, id="idle"),
+        pytest.param([Activity(9, 1, 1)], True, id="recent reply"),
+        pytest.param([Activity(8, 9, 8)], True, id="awaiting a reply"),
+        pytest.param([Activity(9, 9, 9), Activity(20, 20, 5)], False, id="instant reply, then keepalive"),
+        pytest.param([Activity(9, 9, 8.96), Activity(20, 20, 5)], True, id="instant next query, then keepalive"),
+        pytest.param([Activity(8, 9, 8), Activity(20, 5, 5, bytes_received=2)], False, id="answered"),
+    ],
+)
+def test_direct_connection_is_busy_unless_idle(history, is_busy):
+    database = Socket(ESTABLISHED, 50000, 5432, bytes([10, 0, 0, 1]), bytes([10, 0, 0, 2]))
+    readings = iter(history)
+    tables = KernelTables(activity=lambda: {database: next(readings)})
+    assert [tables.is_busy() for _ in history][-1] is is_busy
+
+
+def test_open_connection_is_busy_if_its_activity_is_unknown(tmp_path):
+    def unsupported():
+        raise OSError
+
+    tables = KernelTables(str(tmp_path), activity=unsupported)
+    assert not tables.is_busy()
+    (tmp_path / "tcp").write_text("0: 0500C80A:D001 0700600A:18EB 01")
+    assert tables.is_busy()
+
+
+@in_event_loop
+async def test_kernel_reports_an_unanswered_query():
+    async def greet(reader, writer):
+        writer.write(b"hello")
+        await reader.read()
+
+    async with serving(greet) as port:
+        reader, writer = await asyncio.open_connection(HOST, port)
+        with closing(writer):
+            await reader.read(5)
+            await asyncio.sleep(0.03)
+            writer.write(b"query")
+            try:
+                (activity,) = (activity for each, activity in read_activity().items() if each.peer_port == port)
+            except OSError:
+                needs("this kernel has no sock_diag")
+    assert (activity.awaits_reply, activity.bytes_received) == (True, 5)
+
+
+@pytest.mark.parametrize(("response", "size"), [(b"HTTP/1.0 200 OK\r\n\r\nhalf", 4), (OK, -1)])
+@in_event_loop
+async def test_size_of_an_unframed_body_is_reported(response, size):
+    async with serving(responding(response)) as port:
+        assert (await request_to(port)).unframed == size
+
+
+@pytest.mark.parametrize(
+    ("target", "location"),
+    [
+        (b"https://me:p@ss@sso.example/Login?token=1", "https://sso.example/Login"),
+        (b"/@me#token", "/@me"),
+        (b"/login;jsessionid=1", "/login"),
+        (b"/\x1b[2J\xc3\xa9", "/%1B[2J%C3%A9"),
+        (b"/a" * 150, "/a" * 100),
+    ],
+)
+@in_event_loop
+async def test_redirect_target_is_safe_to_show(target, location):
+    async with serving(responding(b"HTTP/1.0 302 Found\r\nLocation: %s\r\n\r\n" % target)) as port:
+        assert (await request_to(port)).location == location
+
+
+@pytest.mark.slow
+@in_event_loop
+async def test_delivered_program_holds_500_https_requests_in_64_mib(tmp_path):
+    if sys.platform != "linux":
+        needs("the sidecar container runs only on Linux")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*Authority(tmp_path).issue("web", hosts=["web.example"]))
+    (tmp_path / "step").write_text(encode(Step(rate=200, limits=[500])))
+    waiting = []
+
+    async def stall(reader, _writer):
+        waiting.append(reader)
+        await reader.read()
+
+    async with serving(stall, context) as port:
+        env = {"POD_IP": HOST, "STEP_FILE": str(tmp_path / "step"), "SPEC": encode(Spec(port, [GET], tls=True))}
+        program = await asyncio.create_subprocess_exec(
+            sys.executable, *harness_command()[1:], env=env, stdout=subprocess.PIPE
+        )
+        try:
+            while len(waiting) < 500:
+                assert not msgspec.json.decode(await program.stdout.readline(), type=Tick).requests
+            status = await asyncio.to_thread(Path(f"/proc/{program.pid}/status").read_text)
+        finally:
+            program.kill()
+            await program.communicate()
+    assert int(status.partition("VmHWM:")[2].split()[0]) < 64 * 1024
 
 
 @in_event_loop
