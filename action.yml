@@ -48,8 +48,9 @@ runs:
         # A command under test inherits this environment, and must find the job's own Python, not the action's
         simian=$(PATH=$RUNNER_TEMP/simian-army/venv/bin:$PATH && command -v simian)
         export -n COMMAND FAIL_ON_NOT_TESTED
-        words=$(xargs printf '%s\n' <<< "$COMMAND") || exit 2 # xargs handles quotes but expands nothing
-        mapfile -t words <<< "$words"
+        lines=$(xargs printf '%s\n' <<< "$COMMAND") || exit 2 # xargs handles quotes but expands nothing
+        words=() # macOS has Bash 3.2, which cannot read lines into an array in one command
+        while IFS= read -r word; do words+=("$word"); done <<< "$lines"
         case ${FAIL_ON_NOT_TESTED:-false} in
           true) fail_on=not-tested ;;
           false) fail_on=unanalysed ;;
@@ -64,7 +65,8 @@ runs:
         case ${words[at]} in
           conform)
             sarif=$(mktemp "$RUNNER_TEMP/XXXXXX.sarif")
-            mapfile -t plain < <(printf '%s\n' "${words[@]}" | grep -vxe --json) # --json would override --format
+            plain=() # --json would override --format
+            for word in "${words[@]}"; do [[ $word == --json ]] || plain+=("$word"); done
             "$simian" "${plain[@]}" --format sarif --output "$sarif" || true # the command itself runs below
             [[ ! -s $sarif ]] || echo "sarif=$sarif" >> "$GITHUB_OUTPUT"
             ;;

@@ -57,6 +57,7 @@ ANY_FAULT, ANY_TEST = (DEFAULT_USE, DEFAULT_FAULT), (RESILIENCE, TEST_POD)
 The coverage table always checks whether a Kubernetes workload has opted in to those that apply to its kind.
 """
 
+UNKNOWN_DEPENDENCIES = "no dependency is known, but none is ruled out; test with --request or --dependency"
 NO_LABEL = f"`simian test` requires the label simian-army/{RESILIENCE}=enabled"
 
 _new_scene = constructor(Scene)
@@ -251,6 +252,8 @@ class _Table(Value):
             declared = dependencies_in_annotations(workload)
             if not declared and tests.without_dependencies == (workload.facts.get(REVISION) or ""):
                 cells.pop(DEPENDENCY, None)
+            elif not declared and cells.get(DEPENDENCY) == Cell("never run"):
+                cells[DEPENDENCY] = Cell("never run", UNKNOWN_DEPENDENCIES)
             cells |= cells_of_tests(tests, workload, self.now, declared)
         for fault in faults if opted_in else ():
             if fault.kind not in cells and not self.context.kinds.is_test(fault.kind):

@@ -56,7 +56,7 @@ class GitHub:
         values = {f"inputs.{key}": value for key, value in {**defaults, "command": command, **(inputs or {})}.items()}
         (step,) = (step for step in action["runs"]["steps"] if step["name"] == name)
         script = self.temp / "script.sh"
-        script.write_text(step["run"])
+        script.write_text(f"enable -n mapfile readarray || true\n{step['run']}")  # as in macOS's Bash 3.2
         for file in ("output", "summary"):
             (self.temp / file).write_text("")
         given = {key: expand(value, values) for key, value in step.get("env", {}).items()}

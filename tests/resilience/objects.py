@@ -117,8 +117,13 @@ class Cluster:
         matching = (each for each in found if all(str(at(each, key)).lower() == value.lower() for key, value in fields))
         return {each["metadata"]["uid"]: each for each in matching}
 
-    def list_each(self, resources, _scope):
-        return {resource: self.lists.get(resource, []) for resource in resources}
+    def list_each(self, resources, scope):
+        def within(found):
+            if isinstance(found, Exception) or not scope:
+                return found
+            return [each for each in found if at(each, "metadata.namespace") in (scope, None)]
+
+        return {resource: within(self.lists.get(resource, [])) for resource in resources}
 
     def resilience_settings(self):
         return self.settings

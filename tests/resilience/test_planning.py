@@ -338,3 +338,32 @@ def test_declared_dependency_is_tested_under_any_spelling(optional, required, pa
     annotations = dict(zip(DECLARATIONS.values(), (optional, required), strict=True))
     plan = web(CACHE, metadata={"annotations": annotations}).plan(**params).plan
     assert [(each.name, each.need) for each in plan.testable] == ([("cache", need)] if need else [])
+
+
+def test_backends_are_known_if_they_may_be_read():
+    def endpoints(name, address):
+        labels = {"kubernetes.io/service-name": name}
+        return obj("EndpointSlice", name, metadata={"labels": labels}, endpoints=[{"addresses": [address]}])
+
+    cluster = web(service("cache", 6379), endpoints("cache", "10.1.0.4"), endpoints("sessions", "10.1.0.5"))
+    assert cluster.plan(dependencies=["cache"]).plan.testable[0].backends == ("10.1.0.4",)
+    cluster.errors["endpointslice"] = Forbidden("forbidden")
+    assert cluster.plan(dependencies=["cache"]).plan.testable[0].backends == ()
+    assert cluster.first_pod(dependencies=["cache"])
+
+
+def test_server_is_identified_by_its_full_name():
+    plan = web(service("db", 5432), service("db", 5432, namespace="data")).plan(dependencies=["db", "db.data"]).plan
+    assert [each.server for each in plan.dependencies] == ["db.shop.svc.cluster.local", "db.data.svc.cluster.local"]
+
+
+def test_shutdown_alone_may_delay_what_a_dependency_test_could_proxy():
+    cluster = web(service("cache", 6379), app={"env": [{"name": "CACHE", "value": "cache:6379"}]})
+    planned = cluster.plan(only=["shutdown"], attended=True, dependencies=["db.example.com:5432"])
+    assert ([each.name for each in planned.plan.delayable], len(planned.plan.tests)) == (["cache"], 1)
+    assert "cache" in planned.redirects
+    assert not cluster.plan(only=["shutdown"]).plan.delayable
+
+
+def test_outage_parameter_replaces_the_setting():
+    assert web().plan(outage=130).plan.settings.outage.total_seconds() == 130

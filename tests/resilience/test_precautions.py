@@ -431,6 +431,25 @@ def test_webhook_that_breaks_the_pod_is_named(change, damage):
         cluster.first_pod()
 
 
+def test_sidecar_requests_its_limits_where_pods_cannot_burst():
+    def autopilot(pod):
+        resources = pod["spec"]["initContainers"][0]["resources"]
+        resources["limits"] = resources["requests"]
+
+    cluster = web()
+    usual = cluster.first_pod()["spec"]["initContainers"][0]["resources"]
+    cluster.webhook = autopilot
+    reserved = cluster.first_pod()["spec"]["initContainers"][0]["resources"]
+    assert reserved["requests"] == usual["limits"] != usual["requests"]
+
+
+def test_sidecar_that_is_admitted_with_less_memory_is_refused():
+    cluster = web()
+    cluster.webhook = lambda pod: pod["spec"]["initContainers"][0]["resources"]["limits"].update(memory="32Mi")
+    with pytest.raises(Refused, match="to 32Mi"):
+        cluster.first_pod()
+
+
 def test_windows_runtime_class_is_refused():
     cluster = web()
     cluster.webhook = lambda pod: pod["spec"].update(nodeSelector={"kubernetes.io/os": "windows"})
@@ -455,9 +474,18 @@ def test_rbac_offers_the_optional_reads_without_requiring_them():
     assert {(grant.scope, grant.verb, grant.resource) for grant in extra} == {
         *(
             ("shop", "list", each)
-            for each in ("horizontalpodautoscalers", "resourcequotas", "limitranges", "securitygrouppolicies")
+            for each in (
+                "horizontalpodautoscalers",
+                "resourcequotas",
+                "limitranges",
+                "securitygrouppolicies",
+                "endpointslices",
+                "peerauthentications",
+                "servers",
+            )
         ),
         ("", "list", "mutatingwebhookconfigurations"),
+        ("", "list", "authorizationpolicies"),
     }
 
 

@@ -304,6 +304,14 @@ def test_service_without_dependencies_misses_no_test(shop: Shop) -> None:
     assert web(shop).cells["dependency"].state == "never run"
 
 
+def test_dependencies_that_are_not_ruled_out_remain_untested(shop: Shop) -> None:
+    shop.label("Deployment", "web", "simian-army/resilience", "enabled")
+    record_test(shop, STARTS, DRAINS)
+    cell = web(shop).cells["dependency"]
+    assert cell.state == "never run"
+    assert "--request" in cell.detail
+
+
 def test_totals_per_owner(shop: Shop) -> None:
     shop.label("Deployment", "web", "simian-army/owner", "storefront")
     record_test(shop, DROPS_REQUESTS)

@@ -24,10 +24,16 @@ from simian_army.faults.kubernetes.common.pods import pod_user
 from simian_army.faults.kubernetes.latency.endpoint_users import is_balanced_directly
 from simian_army.faults.kubernetes.latency.service_refusals import MESHES
 from simian_army.monkeys.conformity.weaknesses import exempt_weaknesses
-from simian_army.resilience.kubernetes.admission import WEBHOOKS, expect_admission
-from simian_army.resilience.kubernetes.dependencies import HOST_AND_PORT
+from simian_army.resilience.kubernetes.admission import (
+    WEBHOOKS,
+    expect_admission,
+    expect_memory,
+    lowers_limits_to_requests,
+)
+from simian_army.resilience.kubernetes.dependencies import ENDPOINT_SLICES, HOST_AND_PORT
 from simian_army.resilience.kubernetes.discovery import PodDiscovery
 from simian_army.resilience.kubernetes.endpoint import HEADER, PATH, given_paths
+from simian_army.resilience.kubernetes.mesh import AUTHORIZATION, MESH_POLICIES, describe_interception, proxy_of
 from simian_army.resilience.kubernetes.planning import Lookups, PodPlan, plan_tests
 from simian_army.resilience.kubernetes.pods import CLEANUP_GRACE, Pods
 from simian_army.resilience.kubernetes.scheduling import PRIORITY_CLASSES, expect_harmless_default
@@ -103,8 +109,12 @@ class ResilienceTests(KubernetesFault):
     }
     undo = {marks.SIGNED_FOR: "the workload", marks.MARKED_OBJECTS: "the test pod"}
     revert_permissions = allow("get,delete", "pods")
-    cluster_permissions = allow("list", PRIORITY_CLASSES)
-    optional_permissions = tuple(each for resource in (*PRECAUTIONS, WEBHOOKS) for each in allow("list", resource))
+    cluster_permissions = (*allow("list", PRIORITY_CLASSES), *allow("list", AUTHORIZATION))
+    optional_permissions = tuple(
+        each
+        for resource in (*PRECAUTIONS, WEBHOOKS, ENDPOINT_SLICES, *MESH_POLICIES)
+        for each in allow("list", resource)
+    )
     permissions = (
         *allow("get,create,patch,delete,watch", "pods"),
         *allow("get", "pods/log"),
@@ -115,7 +125,7 @@ class ResilienceTests(KubernetesFault):
         *allow("get", "persistentvolumeclaims"),
         *allow("list", "poddisruptionbudgets.policy"),
         *allow("list", "networkpolicies.networking.k8s.io"),
-        *cluster_permissions,
+        *allow("list", PRIORITY_CLASSES),
         *optional_permissions,
     )
     port: KubernetesResiliencePort
@@ -155,13 +165,8 @@ class ResilienceTests(KubernetesFault):
                 f"missing permissions: {', '.join(missing)}; "
                 f"run `{simian('rbac --fault {}', TEST_POD)}` to print the required RBAC rules"
             )
-        planned, pod = self._plan(fault), PodForTests(self.port, "pod", fault)
-        undo, seconds = pod.undo(), int(planned.plan.time_limit)
-        manifest = planned.manifest(first_setup(planned.plan), pod.metadata(), seconds)
-        with masked_errors(planned.design.target.headers):
-            admitted = expect_admission(self.port, manifest, planned.design)
-        if planned.priority_model:
-            expect_harmless_default(admitted, planned.priority_model)
+        undo = PodForTests(self.port, "pod", fault).undo()
+        self._admitted_plan(fault)
         return undo
 
     def plan_tests(self, fault: Fault) -> ResilienceReport:
@@ -169,7 +174,7 @@ class ResilienceTests(KubernetesFault):
         return self._plan(fault).report
 
     def inject(self, fault: Fault, mark: Mark) -> None:
-        planned = self._plan(fault)
+        planned = self._admitted_plan(fault)
         lookout = Lookout.start(self.port, planned.workload, shares_quota=planned.shares_quota)
         pod = self._create(fault, mark, planned, first_setup(planned.plan))
         self._injected[mark.run, fault.target.id] = planned, lookout, pod
@@ -215,11 +220,32 @@ class ResilienceTests(KubernetesFault):
         with masked_errors(planned.design.target.headers):
             return pod.create(planned.manifest(setup, pod.metadata(mark), int(seconds)))
 
-    def _plan(self, fault: Fault) -> PodPlan:
+    def _admitted_plan(self, fault: Fault, *, reserves_limits: bool = False) -> PodPlan:
+        """Return a plan whose first pod has passed a server-side dry run."""
+        planned = self._plan(fault, reserves_limits=reserves_limits)
+        setup = first_setup(planned.plan)
+        manifest = planned.manifest(
+            setup, PodForTests(self.port, "pod", fault).metadata(), int(planned.plan.time_limit)
+        )
+        with masked_errors(planned.design.target.headers):
+            admitted = expect_admission(self.port, manifest, planned.design)
+        if planned.priority_model:
+            expect_harmless_default(admitted, planned.priority_model)
+        if admitted is None:
+            return planned
+        if not reserves_limits and lowers_limits_to_requests(admitted, planned.design):
+            return self._admitted_plan(fault, reserves_limits=True)
+        expect_memory(admitted, planned.design)
+        only_dependencies = {*planned.plan.names} == {DEPENDENCY}
+        if only_dependencies and (proxy := proxy_of(admitted, MESHES)):
+            raise Refused(describe_interception(proxy))
+        return planned
+
+    def _plan(self, fault: Fault, *, reserves_limits: bool = False) -> PodPlan:
         port, configured = self.port, self.port.resilience_settings().exemptions
         exemptions = partial(exempt_weaknesses, fault.target, configured=configured, today=port.clock.now().date())
         lookups = Lookups(partial(pod_user, port), partial(is_balanced_directly, port), exemptions, MESHES)
-        planned = plan_tests(port, fault.target, fault.params, lookups)
+        planned = plan_tests(port, fault.target, fault.params, lookups, reserves_limits=reserves_limits)
         return replace(planned, report=replace(planned.report, successors=fault.params.get("successors") or {}))
 
 

@@ -137,6 +137,10 @@ _FOR_TEST_PODS = (
     MUTATING,
     Kind("vpcresources.k8s.aws", "v1beta1", "securitygrouppolicies", "SecurityGroupPolicy", optional=True),
     Kind("scheduling.k8s.io", "v1", "priorityclasses", "PriorityClass", namespaced=False, optional=True),
+    Kind("security.istio.io", "v1", "authorizationpolicies", "AuthorizationPolicy", optional=True),
+    Kind("security.istio.io", "v1", "peerauthentications", "PeerAuthentication", optional=True),
+    # Linkerd's kinds have different versions, so the group's preferred version may lack this one.
+    Kind("policy.linkerd.io", "v1beta1", "servers", "Server", optional=True),
     Kind("cilium.io", "v2", "ciliumnetworkpolicies", "CiliumNetworkPolicy", optional=True),
     Kind(
         "cilium.io",

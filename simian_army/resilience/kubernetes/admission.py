@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from simian_army.core.errors import PlatformError, Refused
+from simian_army.core.kubernetes_rules import parse_quantity
 from simian_army.core.label_selectors import compile_selector
 from simian_army.core.model import Json
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
@@ -46,9 +47,41 @@ def expect_admission(port: KubernetesResiliencePort, manifest: Json, design: Pod
     return pod
 
 
+def lowers_limits_to_requests(pod: Json, design: PodDesign) -> bool:
+    """Return whether admission has lowered a sidecar limit to its request, like GKE Autopilot without bursting."""
+    requests = at(_sidecar(pod), "resources.requests") or {}
+    return any(requests.get(resource) == limit for resource, limit in _lowered_limits(pod, design).items())
+
+
+def expect_memory(pod: Json, design: PodDesign) -> None:
+    """Check that the admitted sidecar has its memory. With less CPU it is only slower.
+
+    Raises:
+        Refused: admission has lowered the limit.
+    """
+    if limit := _lowered_limits(pod, design).get("memory"):
+        raise Refused(
+            f"a mutating webhook or policy lowers the memory limit of the test pod's sidecar from "
+            f"{design.resources['limits']['memory']} to {limit}; exclude the test pod from it, or accept that limit in "
+            f"{setting('resilience.sidecar_limits')}"
+        )
+
+
+def _sidecar(pod: Json) -> Json:
+    return next((each for each in items_at(pod, "spec.initContainers") if each.get("name") == SIDECAR), {})
+
+
+def _lowered_limits(pod: Json, design: PodDesign) -> dict[str, str]:
+    admitted = at(_sidecar(pod), "resources.limits") or {}
+    wanted = design.resources["limits"]
+    return {
+        name: limit for name, limit in admitted.items() if parse_quantity(limit) < parse_quantity(wanted.get(name, 0))
+    }
+
+
 def _damage(pod: Json, design: PodDesign) -> Iterator[str]:
-    sidecar = next((each for each in items_at(pod, "spec.initContainers") if each.get("name") == SIDECAR), None)
-    if sidecar is None:
+    sidecar = _sidecar(pod)
+    if not sidecar:
         yield "removes the test pod's sidecar"
     elif sidecar.get("restartPolicy") != "Always":
         yield "removes restartPolicy from the test pod's sidecar, so the application would never start"

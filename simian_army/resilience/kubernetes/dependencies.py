@@ -8,16 +8,17 @@ from contextlib import suppress
 from typing import Self
 
 from simian_army.core.discovery import Source
-from simian_army.core.errors import Forbidden
+from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.model import Json
 from simian_army.core.patterns import matches_patterns
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.printed_commands import setting
 from simian_army.core.text import maybe_quoted
 from simian_army.core.values import Value, replace
-from simian_army.platforms.kubernetes.facts import at
+from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.service_names import ServiceName, selecting_services
 from simian_army.resilience.kubernetes.endpoint import tcp_ports
+from simian_army.resilience.kubernetes.mesh import describe_interception
 from simian_army.resilience.kubernetes.references import References
 from simian_army.resilience.kubernetes.workload import Workload
 from simian_army.resilience.plan import MAX_DEPENDENCIES, Dependency, Need
@@ -31,6 +32,7 @@ DECLARATIONS: Mapping[Need, str] = {
 }
 """The annotations that list dependencies in the same way, and declare them optional or required."""
 
+ENDPOINT_SLICES = "endpointslices.discovery.k8s.io"
 MAX_LOOKUPS = 50
 HOST_AND_PORT = re.compile(r"(?!.*\.\.)([a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?)(?::([1-9][0-9]{0,4}))?")
 
@@ -81,6 +83,11 @@ def within_limit(dependency: Redirect, earlier: int) -> Redirect:
     """Return the dependency, with a ``problem`` if too many were found ``earlier``."""
     too_many = f"only {MAX_DEPENDENCIES} dependencies are tested per run; to include this one, use --dependency"
     return replace(dependency, problem=too_many) if earlier >= MAX_DEPENDENCIES else dependency
+
+
+def check_mesh(dependency: Redirect, proxy: str) -> Redirect:
+    """Return the dependency, with a ``problem`` if the workload has a mesh ``proxy``."""
+    return replace(dependency, problem=describe_interception(proxy)) if proxy else dependency
 
 
 def _needs(optional: Sequence[Redirect], required: Sequence[Redirect]) -> dict[str, Need | None]:
@@ -173,8 +180,25 @@ class Finder(Value):
         if address == "None" or not ports:
             return Redirect(aliases[0], problem="the Service is headless or has no TCP port, so it cannot be proxied")
         return Redirect(
-            aliases[0], ports=tuple(ports), addresses=(address,), server=full_name, aliases=aliases, upstream=address
+            aliases[0],
+            ports=tuple(ports),
+            addresses=tuple(at(service, "spec.clusterIPs") or [address]),
+            backends=self._backends(name),
+            server=full_name,
+            aliases=aliases,
+            upstream=address,
         )
+
+    def _backends(self, name: ServiceName) -> tuple[str, ...]:
+        """Return the addresses of a Service's endpoints; none if they cannot be read. The permission is optional."""
+        try:
+            slices = self.port.list_namespace(
+                "endpointslice", name.namespace, f"kubernetes.io/service-name={name.name}"
+            )
+        except PlatformError:
+            return ()
+        endpoints = (end for each in slices if each.get("addressType") != "FQDN" for end in items_at(each, "endpoints"))
+        return tuple(sorted({address for each in endpoints for address in each["addresses"]}))
 
     def _external(self, name: str, aliases: tuple[str, ...], host: str, ports: Sequence[int]) -> Redirect:
         if not self._is_allowed(host):

@@ -14,7 +14,8 @@ from simian_army.core.values import replace
 from simian_army.resilience.discovery import Findings, Peer
 from simian_army.resilience.kubernetes.annotations import matching_annotations
 from simian_army.resilience.kubernetes.connections import ServiceDirectory
-from simian_army.resilience.kubernetes.dependencies import MAX_LOOKUPS, Finder, Redirect, within_limit
+from simian_army.resilience.kubernetes.dependencies import MAX_LOOKUPS, Finder, Redirect, check_mesh, within_limit
+from simian_army.resilience.kubernetes.mesh import TUNNEL_PORT, ZTUNNEL
 from simian_army.resilience.kubernetes.planning import PodPlan
 
 
@@ -30,6 +31,8 @@ class PodDiscovery(Struct):
         self._directory = self._directory or ServiceDirectory(self.port, planned.workload.namespace, planned.services)
         added, outside = list[Redirect](), list[Peer]()
         for peer in peers:
+            if planned.mesh_proxy == ZTUNNEL and peer.port == TUNNEL_PORT:
+                continue  # the application's own socket shows the address that it asked for
             if services := self._directory.services_at(peer):
                 added += self._add(peer, services)
             else:
@@ -50,7 +53,8 @@ class PodDiscovery(Struct):
         for each in filter(None, found[: MAX_LOOKUPS - len(known)]):
             ports = (peer.port,) if peer.port in each.ports else ()
             each = replace(each, named_ports=ports, addresses=(*each.addresses, peer.address))  # noqa: PLW2901
-            known[each.name] = planned.design.check_ports(workload.template, within_limit(each, len(known)))
+            checked = check_mesh(within_limit(each, len(known)), planned.mesh_proxy)
+            known[each.name] = planned.design.check_ports(workload.template, checked)
             added.append(known[each.name])
         self.planned = replace(planned, redirects=known)
         return added

@@ -1,4 +1,4 @@
-"""Isolate a test pod from Services, controllers and disruption budgets, but keep it subject to network policies."""
+"""Isolate a test pod from Services, controllers and disruption budgets, but keep it subject to access policies."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.service_names import selecting_services
+from simian_army.resilience.kubernetes.mesh import MESH_LABELS
 from simian_army.resilience.kubernetes.scheduling import repelling_selectors
 from simian_army.resilience.kubernetes.surroundings import Surroundings
 from simian_army.resilience.kubernetes.workload import HASH, Workload, owner_selector
@@ -170,7 +171,7 @@ def _keys(selector: Json | None) -> Iterator[str]:
 def _label_needs(
     port: KubernetesResiliencePort, namespace: str, original: Labels, around: Surroundings
 ) -> Callable[[str, Labels], str]:
-    """Return a function that checks whether a setting or a network policy relies on one of the pod's labels.
+    """Return a function that checks whether a setting, a network policy or a mesh relies on one of the pod's labels.
 
     The returned function takes the key of the label to change and the pod's labels after the change. It returns the
     reason why the label must stay as it is, or an empty string if it can be changed.
@@ -179,14 +180,23 @@ def _label_needs(
     policies = [
         *((_title("NetworkPolicy", each), each) for each in port.list_namespace("networkpolicy", namespace)),
         *((_title("SecurityGroupPolicy", each), each) for each in around.security_groups),
+        *(
+            (_title(resource, each), each)
+            for resource, found in around.mesh_policies.items()
+            if not isinstance(found, PlatformError)
+            for each in found
+        ),
     ]
     others = {**port.list_each(PLUGIN_POLICIES, namespace), **port.list_each(CLUSTER_POLICIES, "")}
+    others |= {resource: found for resource, found in around.mesh_policies.items() if isinstance(found, PlatformError)}
 
     def why_needed(key: str, changed: Labels) -> str:
         if key in settings.keep_labels or key in settings.labels:
             return f"resilience.{'labels' if key in settings.labels else 'keep_labels'} lists the label {key}"
         if key.endswith(HASH):  # no policy can rely on a value that changes with each revision
             return ""
+        if key in MESH_LABELS:
+            return f"the service mesh relies on the label {key}"
         for title, policy in policies:
             matchers = (compile_selector(each) for each in _pod_selectors(policy) if key in _keys(each))
             if any(matches(original) != matches(changed) for matches in matchers):
@@ -208,6 +218,7 @@ def _plugin_need(policies: Mapping[str, Sequence[Json] | PlatformError], key: st
 
 def _pod_selectors(policy: Json) -> Iterator[Json | None]:
     yield at(policy, "spec.podSelector")
+    yield at(policy, "spec.selector")  # in Istio's policies
     for direction, peers in (("ingress", "from"), ("egress", "to")):
         for rule in items_at(policy, f"spec.{direction}"):
             yield from (peer.get("podSelector") for peer in items_at(rule, peers))

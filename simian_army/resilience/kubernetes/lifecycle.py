@@ -23,9 +23,18 @@ def lifecycle_of(pod: Json, containers: Sequence[Json], age: float) -> Lifecycle
     return Lifecycle(
         grace=grace_of(pod),
         sleep=min((sleep_of(each) for each in items_at(pod, "spec.containers")), default=0.0),
-        liveness_window=max((_window(each.get("livenessProbe"), age) for each in containers), default=0.0),
-        readiness_window=max((_window(each.get("readinessProbe"), age) for each in containers), default=0.0),
+        liveness_window=max((probe_window(each.get("livenessProbe"), age) for each in containers), default=0.0),
+        readiness_window=max((probe_window(each.get("readinessProbe"), age) for each in containers), default=0.0),
     )
+
+
+def probe_window(probe: Json | None, age: float = float("inf")) -> float:
+    """Return how long a probe that starts failing takes to have its effect, in a container of this ``age``."""
+    if not probe:
+        return 0.0
+    period, timeout = probe.get("periodSeconds", 10), probe.get("timeoutSeconds", 1)
+    delay = max(0.0, probe.get("initialDelaySeconds", 0) - age)
+    return float(delay + probe.get("failureThreshold", 3) * max(period, timeout) + timeout + REPORTING_DELAY)
 
 
 def grace_of(pod: Json) -> int:
@@ -49,11 +58,3 @@ def only_sleeps(container: Json) -> bool:
 def _sleep_command(container: Json) -> re.Match[str] | None:
     command = " ".join(at(container, "lifecycle.preStop.exec.command") or ())
     return _SLEEP.fullmatch(" ".join(command[:2000].replace("\n", ";").split()).rstrip(";"))
-
-
-def _window(probe: Json | None, age: float) -> float:
-    if not probe:
-        return 0.0
-    period, timeout = probe.get("periodSeconds", 10), probe.get("timeoutSeconds", 1)
-    delay = max(0.0, probe.get("initialDelaySeconds", 0) - age)
-    return float(delay + probe.get("failureThreshold", 3) * max(period, timeout) + timeout + REPORTING_DELAY)

@@ -15,13 +15,13 @@ from simian_army.core.selected_tests import selected_tests
 from simian_army.core.subjects import REVISION
 from simian_army.core.values import Value, replace
 from simian_army.platforms.kubernetes.facts import at, items_at
-from simian_army.platforms.kubernetes.pod_states import containers_of
 from simian_army.resilience.kubernetes.annotations import matching_annotations
-from simian_army.resilience.kubernetes.dependencies import Redirect, find_dependencies
+from simian_army.resilience.kubernetes.dependencies import Redirect, check_mesh, find_dependencies
 from simian_army.resilience.kubernetes.endpoint import find_target
 from simian_army.resilience.kubernetes.isolation import Isolation, isolate
 from simian_army.resilience.kubernetes.likeness import likeness_to
 from simian_army.resilience.kubernetes.manifest import PodDesign
+from simian_army.resilience.kubernetes.mesh import describe_interception
 from simian_army.resilience.kubernetes.patches import apply_fixes
 from simian_army.resilience.kubernetes.quota import expect_headroom
 from simian_army.resilience.kubernetes.references import References, read_references
@@ -61,7 +61,7 @@ class PodPlan(Value):
 
     ``report`` has no results yet. ``shares_quota`` is False if the namespace is known to have no ResourceQuota.
     ``priority_model`` is set if no PriorityClass could be chosen: it is the replica to compare the default with.
-    ``services`` are those in the workload's namespace.
+    ``services`` are those in the workload's namespace. ``mesh_proxy`` is the real replicas' mesh proxy, if any.
     """
 
     plan: Plan
@@ -73,6 +73,7 @@ class PodPlan(Value):
     shares_quota: bool
     priority_model: Json | None = None
     services: Sequence[Json] = ()
+    mesh_proxy: str = ""
 
     def manifest(self, setup: Setup, metadata: Json, seconds: int) -> dict[str, Any]:
         """Return the manifest of a test pod that Kubernetes stops after ``seconds``, or at the time limit."""
@@ -83,14 +84,19 @@ class PodPlan(Value):
         return self.design.build(template, metadata, seconds, setup.step, self.redirects.get(setup.dependency))
 
 
-def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, lookups: Lookups) -> PodPlan:
+def plan_tests(
+    port: KubernetesResiliencePort, target: Target, params: Json, lookups: Lookups, *, reserves_limits: bool = False
+) -> PodPlan:
     """Plan the tests of a workload, without changing anything.
+
+    With ``reserves_limits``, the sidecar requests as much as its limits allow.
 
     Raises:
         Refused: a test pod would be unsafe, or there is nothing to test.
     """
     workload, services = read_workload(port, target), port.list_namespace("service", target.scope)
-    requests, around = find_target(workload, services, params), read_surroundings(port, workload)
+    requests = find_target(workload, services, params)
+    around = read_surroundings(port, workload, lookups.mesh_proxies)
     isolation, settings = isolate(port, workload, services, around, lookups.is_balanced), port.resilience_settings()
     if drain := params.get("drain"):
         settings = replace(settings, drain=timedelta(seconds=drain))
@@ -100,6 +106,8 @@ def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, loo
         _expect_consent(workload, isolation, around)
     replica = around.replica or workload.template
     resources = sidecar_resources(settings, around.limit_ranges, replica)
+    if reserves_limits:
+        resources = {**resources, "requests": {**resources["requests"], **resources["limits"]}}
     model = replica if params.get("attended") and not may_list_priority_classes(port) else None
     priority_class = "" if model else choose_priority_class(port, replica)
     likeness, unchecked = likeness_to(around.replica, workload.template), [UNCHECKED_PRIORITY] if model else []
@@ -110,7 +118,7 @@ def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, loo
     uses_proxy = DEPENDENCY in names or SHUTDOWN in names
     references = read_references(port, workload) if uses_proxy and params.get("attended") else References()
     found = find_dependencies(port, workload, services, params, references) if uses_proxy else []
-    found = [design.check_ports(workload.template, each) for each in found]
+    found = [design.check_ports(workload.template, check_mesh(each, around.mesh_proxy)) for each in found]
     dependencies = found if DEPENDENCY in names else []
     delayable = [] if DEPENDENCY in names else [each for each in found if not each.problem]
     exempt = lookups.exemptions(at(workload.obj, "metadata.annotations") or {})
@@ -123,10 +131,12 @@ def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, loo
         watches_connections=searches,
         delayable=delayable,
     )
+    if plan.is_empty and around.mesh_proxy:
+        raise Refused(describe_interception(around.mesh_proxy))
     if plan.is_empty and (not searches or any(each.source.is_named for each in dependencies)):
         problems = "; ".join(f"{each.name}: {each.problem}" for each in dependencies)
         raise Refused(problems or "the workload has no known dependencies; add --dependency HOST:PORT")
-    notes = (*_notes(workload.template, design, around, lookups.mesh_proxies), *unchecked, *references.notes())
+    notes = (*_notes(workload.template, design, around), *unchecked, *references.notes())
     report = ResilienceReport(
         workload=target.group,
         revision=str(target.facts.get(REVISION) or ""),
@@ -141,7 +151,16 @@ def plan_tests(port: KubernetesResiliencePort, target: Target, params: Json, loo
     redirects = {each.name: each for each in (*dependencies, *delayable)}
     report = replace(report, annotations=matching_annotations(workload, redirects, report))
     return PodPlan(
-        plan, workload, design, redirects, lookups.mesh_proxies, report, around.may_have_quota, model, services
+        plan,
+        workload,
+        design,
+        redirects,
+        lookups.mesh_proxies,
+        report,
+        around.may_have_quota,
+        model,
+        services,
+        around.mesh_proxy,
     )
 
 
@@ -160,7 +179,7 @@ def _expect_consent(workload: Workload, isolation: Isolation, around: Surroundin
         )
 
 
-def _notes(template: Json, design: PodDesign, around: Surroundings, mesh_proxies: Collection[str]) -> Iterator[str]:
+def _notes(template: Json, design: PodDesign, around: Surroundings) -> Iterator[str]:
     reason = design.isolation.gated_because
     if design.isolation.keeps_identity:
         yield f"The test pod uses a readiness gate to avoid receiving traffic, because {reason}."
@@ -174,7 +193,7 @@ def _notes(template: Json, design: PodDesign, around: Surroundings, mesh_proxies
         )
     if names := [each["name"] for each in items_at(template, "spec.initContainers")]:
         yield f"Each test pod runs the workload's init containers ({', '.join(names)})."
-    for name in (each["name"] for each in containers_of(around.replica or template) if each["name"] in mesh_proxies):
+    if name := around.mesh_proxy:
         yield f"The test's requests bypass {name}, so the shutdown test does not show whether that proxy drains."
     for header in design.target.secret_headers:
         yield f"The header {header.name} comes from the key {header.key} of Secret {header.secret}."

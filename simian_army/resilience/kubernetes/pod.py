@@ -12,14 +12,18 @@ from simian_army.core.printed_commands import setting
 from simian_army.core.resilience import SIDECAR, STEP, Progress
 from simian_army.core.text import one_line
 from simian_army.core.threads import start_thread
+from simian_army.core.values import replace
 from simian_army.platforms.kubernetes.facts import at, items_at
 from simian_army.platforms.kubernetes.pod_states import waiting_reason
 from simian_army.resilience.harness.messages import TICK, Step, encode
 from simian_army.resilience.kubernetes import pod_status
-from simian_army.resilience.kubernetes.lifecycle import REPORTING_DELAY, grace_of, lifecycle_of
+from simian_army.resilience.kubernetes.events import covers_exit, seconds_without_kill
+from simian_army.resilience.kubernetes.lifecycle import grace_of, lifecycle_of
 from simian_army.resilience.replica import POLL_EVERY, Lifecycle, NotTested, Replica, Restart, Termination
 
-EVENTS_EVERY = 2.0  # seconds
+EVENTS_EVERY = 2.0
+"""The shortest time between reads of the pod's Events, in seconds. Each read scans all Events in the namespace."""
+
 SILENCE = 30.0
 """How many seconds to wait for an update from the test pod before aborting the test.
 
@@ -39,7 +43,8 @@ class RunningPod(Replica):
         self.is_deleted = self.is_gone = False
         self._last_news = self.clock.monotonic()
         self._events: Sequence[Json] = ()
-        self._events_due = 0.0
+        self._events_read = float("-inf")
+        self._safe_for = 0.0
 
     @property
     def target(self) -> Target:
@@ -54,14 +59,15 @@ class RunningPod(Replica):
         return sum(pod_status.exits_of(self.obj).values()) + bool(self.killed_by_probe())
 
     def killed_by_probe(self) -> str:
-        events = self._read_events() if self._has_deadly_probe() else ()
+        events = self._read_events() if self._probed_containers() else ()
         return next((each["name"] for each, _ in pod_status.with_event(self.obj, events, "Killing")), "")
 
     def last_restart(self) -> Restart:
-        if self._has_deadly_probe():
-            self.wait_until(self.killed_by_probe, REPORTING_DELAY)  # the Event may follow the status
-        if not (name := self.killed_by_probe()):
-            return pod_status.last_exit(self.obj)
+        if not self.killed_by_probe():
+            restart = self._confirmed_exit()
+            if not self.killed_by_probe():
+                return restart
+        name = self.killed_by_probe()
         # An eviction by the kubelet causes the same Event, but fails the pod instead of restarting the container.
         patience = min(grace_of(self.obj), _LONGEST_RESTART) + SILENCE
         is_restarted = self.wait_until(lambda: pod_status.statuses_of(self.obj)[name].get("restartCount"), patience)
@@ -133,12 +139,31 @@ class RunningPod(Replica):
         self._add_ticks(ticks)
         self._last_news = self.clock.monotonic() if ticks else self._last_news
 
-    def _has_deadly_probe(self) -> bool:
-        return any(each.get("livenessProbe") or each.get("startupProbe") for each in pod_status.long_running(self.obj))
+    def _probed_containers(self) -> list[str]:
+        """Return the names of the containers that a probe can restart."""
+        containers = pod_status.long_running(self.obj)
+        return [each["name"] for each in containers if each.get("livenessProbe") or each.get("startupProbe")]
+
+    def _confirmed_exit(self) -> Restart:
+        """Return the latest exit. The status never names a probe, so the cause is unknown until Events rule one out."""
+        restart = pod_status.last_exit(self.obj)
+        end = pod_status.last_end(pod_status.statuses_of(self.obj)[restart.container])
+        if restart.container not in self._probed_containers() or end.get("reason") == "OOMKilled":
+            return restart
+        exited = pod_status.unix_time(end["finishedAt"]) if end.get("finishedAt") else self.now()
+
+        def is_explained() -> bool:
+            return bool(self.killed_by_probe()) or covers_exit(self.obj, self._events, restart.container, exited)
+
+        return restart if self.wait_until(is_explained, SILENCE) else replace(restart, cause="unknown")
 
     def _read_events(self) -> Sequence[Json]:
-        if (now := self.clock.monotonic()) >= self._events_due:
-            self._events, self._events_due = self.port.pod_reads().events(self.target), now + EVENTS_EVERY
+        is_healthy = self.ready and not self.unready and not pod_status.exits_of(self.obj)
+        interval = max(EVENTS_EVERY, self._safe_for if is_healthy else 0.0)
+        if (now := self.clock.monotonic()) - self._events_read >= interval:
+            self._events = self.port.pod_reads().events(self.target)
+            self._events_read = now
+            self._safe_for = seconds_without_kill(self.obj, self._events, self.now())
         return self._events
 
     def _check_pod(self) -> None:
@@ -146,7 +171,13 @@ class RunningPod(Replica):
             raise NotTested("another user or controller deleted the test pod")
         if at(self.obj, "status.phase") == "Failed":
             raise NotTested(f"Kubernetes stopped the test pod: {one_line(waiting_reason(self.obj), 200)}")
-        if ended := at(pod_status.statuses_of(self.obj).get(SIDECAR, {}), "lastState.terminated"):
+        ended = pod_status.last_end(pod_status.statuses_of(self.obj).get(SIDECAR, {}))
+        if ended.get("reason") == "OOMKilled":
+            raise NotTested(
+                "the sidecar ran out of memory; lower resilience.outstanding, or raise the memory in "
+                f"{setting('resilience.sidecar_limits')}"
+            )
+        if ended:
             raise NotTested(
                 f"the sidecar exited with code {ended.get('exitCode')}; check that python3 is installed in the image "
                 f"specified by {setting('resilience.image', '--image')}"

@@ -43,7 +43,7 @@ def exits_of(pod: Json) -> Mapping[str, int]:
 def last_exit(pod: Json) -> Restart:
     """Return the latest exit of a container that no probe had stopped."""
     statuses = statuses_of(pod)
-    ends = {name: _last_end(statuses[name]) for name in exits_of(pod)}
+    ends = {name: last_end(statuses[name]) for name in exits_of(pod)}
     name = max(ends, key=lambda name: str(ends[name].get("finishedAt") or ""))
     code = ends[name].get("exitCode")
     is_signalled = code in (_KILLED, _TERMINATED, None) and ends[name].get("reason") != "OOMKilled"
@@ -91,7 +91,8 @@ def unix_time(timestamp: str) -> float:
     return datetime.fromisoformat(timestamp).timestamp()
 
 
-def _last_end(status: Json) -> Json:
+def last_end(status: Json) -> Json:
+    """Return the state in which a container last terminated; empty if it has not."""
     end: Json = at(status, "state.terminated") or at(status, "lastState.terminated") or {}
     return end
 

@@ -10,10 +10,10 @@ from simian_army.core.model import Json
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.resilience import Progress, VerifiedPatch
 from simian_army.resilience.fixes import Fix
+from simian_army.resilience.kubernetes.mesh import describe_interception, proxy_of
 from simian_army.resilience.kubernetes.patches import apply_fixes, patch_between
 from simian_army.resilience.kubernetes.planning import PodPlan
 from simian_army.resilience.kubernetes.pod import RunningPod
-from simian_army.resilience.kubernetes.pod_status import long_running
 from simian_army.resilience.kubernetes.yielding import Lookout, YieldingPod
 from simian_army.resilience.replica import NotTested, Setup
 
@@ -38,6 +38,9 @@ class Pods(Struct):
     unused: Setup | None
 
     def start(self, setup: Setup) -> RunningPod:
+        # The plan knows the real replicas' mesh, but injection may have been enabled since they started.
+        if setup.dependency and (proxy := proxy_of(self.pod.obj, self.planned.mesh_proxies)):
+            raise NotTested(describe_interception(proxy))
         if setup != self.unused:
             if not (self.pod.is_gone or self.pod.delete(CLEANUP_GRACE)):
                 raise NotTested("the previous test pod is still terminating")
@@ -45,9 +48,6 @@ class Pods(Struct):
             self.lookout.check(self.pod.obj)
             self.pod = YieldingPod(self.lookout, self.progress, self.create(setup))
         self.unused = None
-        for name in (each["name"] for each in long_running(self.pod.obj)):
-            if setup.dependency and name in self.planned.mesh_proxies:
-                raise NotTested(f"{name} intercepts the pod's traffic; use the service mesh's fault injection instead")
         return self.pod
 
     def patch(self, fixes: Sequence[Fix]) -> VerifiedPatch | None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from simian_army.core.errors import Forbidden, PlatformError
 from simian_army.core.model import Json
 from simian_army.core.ports.kubernetes import KubernetesResiliencePort
 from simian_army.core.values import Value
 from simian_army.platforms.kubernetes.facts import at, items_at, ready
+from simian_army.resilience.kubernetes.mesh import find_proxy, read_mesh_policies
 from simian_army.resilience.kubernetes.workload import Workload
 
 AUTOSCALERS = "horizontalpodautoscalers.autoscaling"
@@ -29,6 +30,8 @@ class Surroundings(Value):
 
     - ``replica``: a running pod of the workload's current revision, if there is one.
     - ``unchecked``: the keys of ``PRECAUTIONS`` that may not be listed. Those resources appear to be empty.
+    - ``mesh_proxy``: the name of the proxy that intercepts the replicas' traffic; empty outside a service mesh.
+    - ``mesh_policies``: the mesh's policies, or the error from listing them, by resource.
     """
 
     replica: Json | None
@@ -37,6 +40,8 @@ class Surroundings(Value):
     limit_ranges: Sequence[Json]
     security_groups: Sequence[Json]
     unchecked: Sequence[str]
+    mesh_proxy: str
+    mesh_policies: Mapping[str, Sequence[Json] | PlatformError]
 
     @property
     def may_have_quota(self) -> bool:
@@ -49,8 +54,10 @@ class Surroundings(Value):
             yield f"Not checked: {PRECAUTIONS[resource]}. That needs permission to list {resource}."
 
 
-def read_surroundings(port: KubernetesResiliencePort, workload: Workload) -> Surroundings:
-    """Read whatever the permissions allow.
+def read_surroundings(
+    port: KubernetesResiliencePort, workload: Workload, mesh_proxies: Collection[str]
+) -> Surroundings:
+    """Read whatever the permissions allow. ``mesh_proxies`` names the containers that service meshes inject.
 
     Raises:
         PlatformError: a request failed for another reason than a missing permission.
@@ -71,6 +78,7 @@ def read_surroundings(port: KubernetesResiliencePort, workload: Workload) -> Sur
 
     replica = _model_replica(read("pods", lambda: port.list_namespace("pod", namespace, workload.query)), workload)
     read("nodes", lambda: find_cordoned(port, at(replica or {}, "spec.nodeName") or "none"))  # tries the permission
+    proxy = find_proxy(port, workload, replica, mesh_proxies)
     return Surroundings(
         replica,
         read(AUTOSCALERS, lambda: port.list_namespace("horizontalpodautoscaler", namespace)),
@@ -78,6 +86,8 @@ def read_surroundings(port: KubernetesResiliencePort, workload: Workload) -> Sur
         read("limitranges", lambda: port.list_namespace("limitrange", namespace)),
         read(SECURITY_GROUPS, lambda: port.list_each([SECURITY_GROUPS], namespace)[SECURITY_GROUPS]),
         unchecked,
+        proxy,
+        read_mesh_policies(port, namespace, proxy, has_replica=replica is not None),
     )
 
 
