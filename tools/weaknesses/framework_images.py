@@ -5,13 +5,11 @@ from __future__ import annotations
 import json
 import re
 import shutil
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
 from tools.weaknesses import images
-from tools.weaknesses.images import PATH, PROGRAMS, Contents, Image, base_system, matching, tree
+from tools.weaknesses.images import PATH, PROGRAMS, Contents, Image, LocalProgram, base_system, matching, tree
 from tools.weaknesses.installation import debian_versions, install_once, pip_install, pip_versions, run, which
 
 SOURCES = PROGRAMS / "frameworks"
@@ -19,17 +17,9 @@ HAPROXY = Path("/usr/sbin/haproxy")
 JVM = ("java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 """These flags, like the archive of loaded classes, only make the start cheaper."""
 SPRING = (*JVM, "-XX:SharedArchiveFile=classes.jsa", "-jar", "shop.jar")
+PUMA = ("puma", "--environment=production")
+RUBY_PACKAGES = ("ruby", "puma", "ruby-rack", "ruby-activerecord", "ruby-pg")
 HAPROXY_COMMAND = ("haproxy", "-W", "-db", "-f", "/config/haproxy.cfg")
-
-
-@dataclass(frozen=True)
-class LocalProgram:
-    """How an image's software runs on this machine. A service's own command replaces ``command``."""
-
-    command: tuple[str, ...] = ()
-    folder: Path | None = None
-    environment: Mapping[str, str] = field(default_factory=dict)
-    stop_signal: str = "TERM"
 
 
 def _install_python() -> Path:
@@ -116,13 +106,20 @@ def _spring_versions() -> dict[str, str]:
     return {name: jars[name] for name in names} | images.java_version()
 
 
+def _puma() -> Contents:
+    libraries = ("lib/ruby", "lib/*/ruby", "lib/*/rubygems-integration", "share/rubygems-integration")
+    files = base_system() | matching(Path("/usr"), "bin/ruby*", "bin/puma", *libraries)
+    files["/app/config.ru"] = SOURCES / "config.ru"
+    return files, {"Cmd": list(PUMA), "Env": [PATH, "HOME=/tmp"], "WorkingDir": "/app"}
+
+
 def _haproxy() -> Contents:
     config: dict[str, object] = {"Cmd": list(HAPROXY_COMMAND), "StopSignal": "SIGUSR1"}  # as in the official image
     return {"/usr/bin/haproxy": HAPROXY}, config
 
 
 def _local_python() -> LocalProgram:
-    return LocalProgram((), SOURCES / "python", {"PYTHONPATH": str(_install_python()), "PYTHONDONTWRITEBYTECODE": "1"})
+    return LocalProgram((), SOURCES / "python", {"PYTHONPATH": str(_install_python())})
 
 
 def _local_express() -> LocalProgram:
@@ -141,30 +138,42 @@ def _copy(files: tuple[Path, ...], folder: Path) -> None:
 
 
 IMAGES = (
-    Image("spring", _spring, _spring_versions, {**images.NEEDS_JAVA, "maven": ("mvn",)}),
+    Image("spring", _spring, _spring_versions, {**images.NEEDS_JAVA, "maven": ("mvn",)}, _local_spring),
     Image(
         "django",
         partial(_python, "django_shop"),
         partial(_python_versions, "django", "gunicorn", "psycopg", "gevent"),
         images.NEEDS_PYTHON,
+        _local_python,
     ),
     Image(
         "fastapi",
         partial(_python, "fastapi_shop"),
         partial(_python_versions, "fastapi", "uvicorn", "sqlalchemy", "psycopg"),
         images.NEEDS_PYTHON,
+        _local_python,
     ),
-    Image("express", _express, _express_versions, {**images.NEEDS_NODE, "npm": ("npm",)}),
-    Image("pgx", _pgx, _pgx_versions),
-    Image("haproxy", _haproxy, partial(debian_versions, "haproxy"), {"haproxy": (str(HAPROXY),)}),
+    Image(
+        "aiohttp",
+        partial(_python, "aiohttp_shop"),
+        partial(_python_versions, "aiohttp", "asyncpg", "redis"),
+        images.NEEDS_PYTHON,
+        _local_python,
+    ),
+    Image(
+        "puma",
+        _puma,
+        partial(debian_versions, *RUBY_PACKAGES),
+        {name: (f"/usr/share/doc/{name}",) for name in RUBY_PACKAGES},
+        lambda: LocalProgram(PUMA, SOURCES),
+    ),
+    Image("express", _express, _express_versions, {**images.NEEDS_NODE, "npm": ("npm",)}, _local_express),
+    Image("pgx", _pgx, _pgx_versions, local=lambda: LocalProgram((str(_install_pgx() / "shop"),))),
+    Image(
+        "haproxy",
+        _haproxy,
+        partial(debian_versions, "haproxy"),
+        {"haproxy": (str(HAPROXY),)},
+        lambda: LocalProgram(HAPROXY_COMMAND, stop_signal="USR1"),
+    ),
 )
-
-LOCAL_PROGRAMS: Mapping[str, Callable[[], LocalProgram]] = {
-    "spring": _local_spring,
-    "django": _local_python,
-    "fastapi": _local_python,
-    "express": _local_express,
-    "pgx": lambda: LocalProgram((str(_install_pgx() / "shop"),)),
-    "nginx": lambda: LocalProgram(stop_signal="QUIT"),
-    "haproxy": lambda: LocalProgram(HAPROXY_COMMAND, stop_signal="USR1"),
-}

@@ -9,8 +9,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from tools.weaknesses.framework_images import SOURCES
+from tools.weaknesses.images import CONFIGURED_NGINX
 from tools.weaknesses.services import (
     BACKEND,
+    MARIADB,
     POSTGRES,
     REDIS,
     STOCK,
@@ -22,7 +24,10 @@ from tools.weaknesses.services import (
 )
 
 DATABASE = f"postgresql://shop@{POSTGRES.address}/shop"
+REDIS_URL = f"redis://{REDIS.address}"
 ADVISED = {"ADVISED": "1"}
+QUICK_ROUTE = ("/products",)
+"""Few real services have a slow route that a test could use."""
 
 
 def _stock(runtime: str, port: int, dependency: Dependency) -> Service:
@@ -70,8 +75,28 @@ def _express_pg() -> tuple[Service, Service]:
 
 def _express_ioredis() -> tuple[Service, Service]:
     """The stock version runs under npm, which does not let the server finish its shutdown."""
-    direct = replace(_stock("express", 3000, REDIS), env={"REDIS_URL": f"redis://{REDIS.address}"})
+    direct = replace(_stock("express", 3000, REDIS), env={"REDIS_URL": REDIS_URL})
     return replace(direct, command=("npm", "start")), replace(direct, env={**direct.env, **ADVISED})
+
+
+def _express_mysql2() -> tuple[Service, Service]:
+    env = {"MYSQL_URL": f"mysql://shop@{MARIADB.address}/shop"}
+    stock = replace(_stock("express", 3000, MARIADB), routes=QUICK_ROUTE, env=env)
+    return stock, replace(stock, env=env | ADVISED)
+
+
+def _aiohttp() -> tuple[Service, Service]:
+    command = ("python3", "aiohttp_shop.py")
+    env = {"DATABASE_URL": DATABASE}
+    stock = replace(_stock("aiohttp", 8080, POSTGRES), command=command, routes=QUICK_ROUTE, env=env)
+    return stock, replace(stock, env=env | ADVISED)
+
+
+def _puma() -> tuple[Service, Service]:
+    """The advised version has a TCP liveness probe, because waiting requests occupy all five threads."""
+    stock = replace(_stock("puma", 9292, POSTGRES), routes=QUICK_ROUTE, env={"DATABASE_URL": DATABASE})
+    probes = {**stock.container, "livenessProbe": {"tcpSocket": {"port": stock.port}}}
+    return stock, replace(stock, env={"DATABASE_URL": f"{DATABASE}?connect_timeout=2", **ADVISED}, container=probes)
 
 
 def _go_pgx() -> tuple[Service, Service]:
@@ -80,9 +105,8 @@ def _go_pgx() -> tuple[Service, Service]:
 
 
 def _nginx() -> tuple[Service, Service]:
-    command = ("nginx", "-c", "/config/nginx.conf", "-e", "stderr", "-g", "daemon off;")
     files = {"nginx.conf": (SOURCES / "nginx.conf").read_text()}
-    stock = replace(_stock("nginx", 8080, BACKEND), command=command, files=files)
+    stock = replace(_stock("nginx", 8080, BACKEND), command=CONFIGURED_NGINX, files=files)
     return stock, replace(stock, files={**files, "advised.conf": "proxy_connect_timeout 2s;\nproxy_read_timeout 4s;\n"})
 
 
@@ -93,6 +117,12 @@ def _haproxy() -> tuple[Service, Service]:
     return stock, replace(stock, files={"haproxy.cfg": config + timeouts})
 
 
+def _with_redis(service: Service, *, optional: bool) -> Service:
+    """Return the service with Redis as a second dependency, and one route that uses both."""
+    dependencies = (*service.dependencies, replace(REDIS, optional=optional))
+    return replace(service, routes=QUICK_ROUTE, dependencies=dependencies, env={**service.env, "REDIS_URL": REDIS_URL})
+
+
 def _entries() -> Iterator[Entry]:
     frameworks = {
         "spring": _spring(),
@@ -100,6 +130,9 @@ def _entries() -> Iterator[Entry]:
         "fastapi": _fastapi(),
         "express-pg": _express_pg(),
         "express-ioredis": _express_ioredis(),
+        "express-mysql2": _express_mysql2(),
+        "aiohttp": _aiohttp(),
+        "puma": _puma(),
         "go-pgx": _go_pgx(),
         "nginx": _nginx(),
         "haproxy": _haproxy(),
@@ -107,6 +140,11 @@ def _entries() -> Iterator[Entry]:
     for name, (stock, advised) in frameworks.items():
         yield Entry(name, "framework", stock, twin=f"{name}-advised")
         yield Entry(f"{name}-advised", "framework", with_pre_stop_sleep(advised))
+
+    stock_aiohttp, _ = frameworks["aiohttp"]
+    yield Entry("aiohttp-pg-redis", "framework", _with_redis(stock_aiohttp, optional=False))
+    _, advised_express = frameworks["express-pg"]
+    yield Entry("express-pg-cache", "framework", with_pre_stop_sleep(_with_redis(advised_express, optional=True)))
 
 
 ENTRIES = tuple(_entries())

@@ -22,6 +22,9 @@ SIDECAR_VARIABLE = "STOCK_PYTHON=1"
 LIBRARIES = Path("/usr/lib/python3/dist-packages")
 JAVA = ("java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xmx32m", "-cp", "/app", "Server")
 GUNICORN = ("python3", "-m", "gunicorn", "--bind=:8080", "--chdir=/app", "app")
+THREADED_GUNICORN = (*GUNICORN, "--threads=500")  # started on demand, so a probe always gets one
+CONFIGURED_NGINX = ("nginx", "-c", "/config/nginx.conf", "-e", "stderr", "-g", "daemon off;")
+MARIADBD = Path("/usr/sbin/mariadbd")
 PATH = "PATH=/usr/local/bin:/usr/bin:/bin"
 
 Files = dict[str, Path | bytes]
@@ -31,8 +34,21 @@ Contents = tuple[Files, dict[str, object]]
 
 
 @dataclass(frozen=True)
+class LocalProgram:
+    """How an image's software runs on this machine. A service's own command replaces ``command``."""
+
+    command: tuple[str, ...] = ()
+    folder: Path | None = None
+    """Its working directory, which also replaces /app in the command."""
+    environment: Mapping[str, str] = field(default_factory=dict)
+    stop_signal: str = "TERM"
+    files: Mapping[str, str] = field(default_factory=dict)
+    """The text of each file in /config, by name."""
+
+
+@dataclass(frozen=True)
 class Image:
-    """A container image. Both functions install whatever they need, except for Debian packages."""
+    """A container image. Its functions install whatever they need, except for Debian packages."""
 
     name: str
     contents: Callable[[], Contents]
@@ -40,6 +56,8 @@ class Image:
     """Returns the versions of the software that decides its behaviour, by name."""
     debian: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The Debian packages that must be installed, with programs or paths that they provide."""
+    local: Callable[[], LocalProgram] | None = None
+    """Returns the same software as a local program, if it can run as one."""
 
 
 def image_name(runtime: str) -> str:
@@ -121,6 +139,12 @@ def _nginx() -> Contents:
     return files, {"Cmd": ["nginx", "-g", "daemon off;"], "StopSignal": "SIGQUIT"}  # as in the official image
 
 
+def _local_nginx() -> LocalProgram:
+    return LocalProgram(
+        CONFIGURED_NGINX, stop_signal="QUIT", files={"nginx.conf": (PROGRAMS / "nginx.conf").read_text()}
+    )
+
+
 def _node() -> Contents:
     return {**node_runtime(), "/app/server.js": PROGRAMS / "server.js"}, {"Cmd": ["node", "/app/server.js"]}
 
@@ -128,25 +152,39 @@ def _node() -> Contents:
 def _gunicorn() -> Contents:
     modules = ("gunicorn*", "pkg_resources", "redis*", "async_timeout", "deprecated", "packaging", "wrapt")
     files = {**python_runtime(), **matching(LIBRARIES, *modules), "/app/app.py": PROGRAMS / "app.py"}
-    return files, {"Cmd": [*GUNICORN, "--threads=500"]}  # started on demand, so a probe always gets one
+    return files, {"Cmd": list(THREADED_GUNICORN)}
 
 
 def _go() -> Contents:
     return {"/server": build.go_program(PROGRAMS / "server.go")}, {"Cmd": ["/server"]}
 
 
-def _java() -> Contents:
+def _local_go() -> LocalProgram:
+    return LocalProgram((str(build.go_program(PROGRAMS / "server.go")),))
+
+
+def _compile_java() -> Path:
     source, home = PROGRAMS / "Server.java", which("java").parents[1]
-    classes = install_once("java-server", (source, str(home)), lambda folder: run("javac", "-d", folder, source))
+    return install_once("java-server", (source, str(home)), lambda folder: run("javac", "-d", folder, source))
+
+
+def _java() -> Contents:
+    home = which("java").parents[1]
     runtime = ("bin/java", "conf", "lib/server", "lib/modules", "lib/jvm.cfg", "lib/tzdb.dat")
     libraries = (f"lib/lib{name}.so" for name in ("java", "jli", "jimage", "net", "nio", "extnet", "zip"))
-    files = {**matching(home, *runtime, *libraries), **tree(classes, "/app"), "/bin/sh": which("sh")}
+    files = {**matching(home, *runtime, *libraries), **tree(_compile_java(), "/app"), "/bin/sh": which("sh")}
     return files, {"Cmd": JAVA, "Env": [f"{PATH}:{home}/bin"]}
 
 
 def _redis() -> Contents:
     command = ["redis-server", "--save", "", "--protected-mode", "no"]
     return {"/usr/bin/redis-server": which("redis-server")}, {"Cmd": command}
+
+
+def _mariadb() -> Contents:
+    files = base_system() | matching(Path("/usr/share/mysql"), "english", "charsets")
+    files |= {"/usr/bin/mariadbd": MARIADBD, "/start.sh": PROGRAMS / "mariadb.sh"}
+    return files, {"Cmd": ["sh", "/start.sh"]}
 
 
 def _postgres() -> Contents:
@@ -184,16 +222,30 @@ NEEDS_JAVA = {"default-jdk-headless": ("java", "javac")}
 
 IMAGES = (
     Image(SIDECAR, _python, partial(debian_versions, "python3"), NEEDS_PYTHON),
-    Image("nginx", _nginx, partial(debian_versions, "nginx"), {"nginx": ("/usr/sbin/nginx",)}),
-    Image("node", _node, node_version, NEEDS_NODE),
+    Image("nginx", _nginx, partial(debian_versions, "nginx"), {"nginx": ("/usr/sbin/nginx",)}, _local_nginx),
+    Image("node", _node, node_version, NEEDS_NODE, lambda: LocalProgram(("node", "server.js"), PROGRAMS)),
     Image(
         "gunicorn",
         _gunicorn,
         partial(debian_versions, "gunicorn", "python3-redis"),
         {"gunicorn": ("/usr/bin/gunicorn",), "python3-redis": (f"{LIBRARIES}/redis",)},
+        lambda: LocalProgram(THREADED_GUNICORN, PROGRAMS),
     ),
-    Image("go", _go, go_version),
-    Image("java", _java, java_version, NEEDS_JAVA),
-    Image("redis", _redis, partial(debian_versions, "redis-server"), {"redis-server": ("redis-server",)}),
+    Image("go", _go, go_version, local=_local_go),
+    Image("java", _java, java_version, NEEDS_JAVA, lambda: LocalProgram(JAVA, _compile_java())),
+    Image(
+        "redis",
+        _redis,
+        partial(debian_versions, "redis-server"),
+        {"redis-server": ("redis-server",)},
+        lambda: LocalProgram(("redis-server", "--save", "")),
+    ),
+    Image(
+        "mariadb",
+        _mariadb,
+        partial(debian_versions, "mariadb-server-core"),
+        {"mariadb-server-core": (str(MARIADBD),)},  # this package has no system service
+        lambda: LocalProgram(("sh", str(PROGRAMS / "mariadb.sh"), "--user=root")),
+    ),
     Image("postgres", _postgres, _postgres_version),
 )

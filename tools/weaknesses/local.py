@@ -1,86 +1,139 @@
-"""Run ``simian test -- COMMAND`` on a framework, with the same software and settings as on the node.
+"""Run ``simian test -- COMMAND`` on a service, with the same software and settings as on the node.
 
-Each run has a network namespace of its own, in which the real server listens on loopback.
+Each run has a network namespace of its own, in which the real servers listen on loopback. The command has no
+options for HTTPS, hooks, a grace period, TCP and startup probes or the probes' timing, so those settings are left out.
 """
 
 from __future__ import annotations
 
 import ctypes
+import json
 import os
+import re
 import socket
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 
-from tools.cluster import build
 from tools.cluster.fleet import SIMIAN
 from tools.cluster.postgres import PASSWORD, Postgres
 from tools.cluster.process import Part
 from tools.cluster.waiting import until
-from tools.weaknesses.framework_images import LOCAL_PROGRAMS
-from tools.weaknesses.images import PROGRAMS, postgres_binaries
+from tools.weaknesses.catalogue import IMAGES
+from tools.weaknesses.images import LocalProgram, postgres_binaries
 from tools.weaknesses.installation import run
+from tools.weaknesses.manifests import probe_path
 from tools.weaknesses.reference.machine import CLONE_NEWNET
-from tools.weaknesses.services import SERVERS, Server, Service
+from tools.weaknesses.services import SERVERS, Dependency, Entry, Server, Service
 from tools.weaknesses.testbed import Run, run_test
 
-PORT = 8100
-"""Replaces the service's port, which the backend may need."""
+SPARE_PORT = 8100
+"""Replaces the port in a proxy's configuration files, because its backend listens on the same one."""
+PATH = f"/usr/bin:/usr/sbin:{os.environ['PATH']}"
+"""Debian's programs come first, as in the images."""
 
 FROM_TEMPLATES = 'for file in *.template; do sed "s/$1/$UPSTREAM/" $file > ${file%.template}; done; shift; exec "$@"'
 """Puts the dependency's address into the configuration files at each start, as the official image of nginx does."""
 
 
+def runs_locally(entry: Entry) -> bool:
+    """Return whether ``run_locally`` can test an entry's service."""
+    return entry.service.is_http and IMAGES[entry.service.runtime].local is not None
+
+
 def run_locally(service: Service) -> Run:
-    """Test a service that has one dependency, with its probes' paths and Kubernetes' default timing."""
+    """Test a service with its routes, its dependencies and the paths of its probes."""
     with ThreadPoolExecutor(1, initializer=_leave_network) as thread:
         return thread.submit(_test, service).result()
 
 
 def _test(service: Service) -> Run:
-    (dependency,), program = service.dependencies, LOCAL_PROGRAMS[service.runtime]()
-    with tempfile.TemporaryDirectory(prefix="simian-local-") as name, _serving(dependency.server, Path(name)) as port:
-        folder, address = Path(name), f"127.0.0.1:{port}"
+    program = _program(service)
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="simian-local-")))
+        addresses = {each: stack.enter_context(_serving(each.server, folder)) for each in service.dependencies}
+        options = [*_options(service, addresses), "--stop-signal", program.stop_signal, "--json"]
+        command = _prepare_command(service, program, folder)
+        environment = {**_environment(service, addresses, folder), **program.environment}
+        result = run_test([str(SIMIAN), "test", *options, "--", *command], environment, program.folder or folder)
+    return _with_node_addresses(result, addresses)
 
-        def adapt(text: str) -> str:
-            text = text.replace("/tmp/", f"{folder}/").replace("/config/", f"{folder}/")
-            return text.replace(str(service.port), str(PORT))
 
-        command = [adapt(word) for word in service.command or program.command]
-        settings = {**service.env, **service.secret, **service.config_map}
-        environment = {key: value.replace(dependency.address, address) for key, value in settings.items()}
-        environment |= dict.fromkeys(("PORT", "SERVER_PORT", "UVICORN_PORT"), str(PORT))
-        environment |= dict.fromkeys(("PGPASSWORD", "SPRING_DATASOURCE_PASSWORD"), PASSWORD)
-        for file, text in service.files.items():
-            (folder / f"{file}.template").write_text(adapt(text))
-        if service.files:
-            command = ["sh", "-c", FROM_TEMPLATES, "sh", dependency.address, *command]
-            environment["UPSTREAM"] = address
-        options = ["--port", str(PORT), *service.route_options, "--dependency", address]
-        for probe in ("liveness", "readiness"):
-            options += [f"--{probe}", service.container[f"{probe}Probe"]["httpGet"]["path"]]
-        words = [str(SIMIAN), "test", *options, "--stop-signal", program.stop_signal, "--json", "--", *command]
-        path = f"/usr/bin:/usr/sbin:{os.environ['PATH']}"  # Debian's Python comes first, as in the images
-        environment |= {"PATH": path, "HOME": name, "TMPDIR": name, **program.environment}
-        return run_test(words, environment, program.folder or folder)
+def _with_node_addresses(result: Run, addresses: Mapping[Dependency, str]) -> Run:
+    """Name each dependency as on the node, so that the results can be compared."""
+    text = json.dumps(result.document)
+    for dependency, address in addresses.items():
+        text = re.sub(rf"{re.escape(address)}\b", dependency.address, text)
+    return replace(result, document=json.loads(text))
+
+
+def _program(service: Service) -> LocalProgram:
+    local = IMAGES[service.runtime].local
+    if local is None:
+        raise ValueError(f"the image {service.runtime} has no local program")
+    return local()
+
+
+def _port(service: Service) -> int:
+    is_taken = any(SERVERS[each.server].port == service.port for each in service.dependencies)
+    return SPARE_PORT if is_taken else service.port
+
+
+def _options(service: Service, addresses: Mapping[Dependency, str]) -> list[str]:
+    options = ["--port", str(_port(service)), *service.route_options]
+    for dependency, address in addresses.items():
+        options += ["--optional" if dependency.optional else "--dependency", address]
+    for probe in ("liveness", "readiness"):
+        if path := probe_path(service, f"{probe}Probe"):
+            options += [f"--{probe}", path]
+    return options
+
+
+def _prepare_command(service: Service, program: LocalProgram, folder: Path) -> list[str]:
+    """Write the configuration files into a folder, and return the command that uses them."""
+    suffix = ".template" if service.files else ""
+    for name, text in (service.files or program.files).items():
+        adapted = text.replace(str(service.port), str(_port(service))).replace("/tmp/", f"{folder}/")
+        (folder / f"{name}{suffix}").write_text(adapted)
+    command = [word.replace("/config/", f"{folder}/") for word in service.command or program.command]
+    if program.folder:
+        command = [word.replace("/app", ".") for word in command]
+    if service.files:
+        (upstream,) = service.dependencies
+        return ["sh", "-c", FROM_TEMPLATES, "sh", upstream.address, *command]
+    return command
+
+
+def _environment(service: Service, addresses: Mapping[Dependency, str], folder: Path) -> dict[str, str]:
+    own = {"FLAW": service.flaw, "REDIS": service.redis, "WARM_UP": service.warm_up}
+    settings = {key: str(value) for key, value in own.items() if value}
+    settings |= {**service.env, **service.secret, **service.config_map}
+    if service.files:
+        settings["UPSTREAM"] = service.dependencies[0].address
+    for dependency, address in addresses.items():
+        settings = {key: value.replace(dependency.address, address) for key, value in settings.items()}
+    settings |= dict.fromkeys(("PGPASSWORD", "SPRING_DATASOURCE_PASSWORD"), PASSWORD)
+    return settings | {"PATH": PATH, "HOME": str(folder), "TMPDIR": str(folder), "PYTHONDONTWRITEBYTECODE": "1"}
 
 
 @contextmanager
-def _serving(server: Server, folder: Path) -> Iterator[int]:
-    """Run a real server, and yield its port."""
+def _serving(server: Server, folder: Path) -> Iterator[str]:
+    """Run a real server, and yield its address."""
     if server == "postgres":
         with Postgres(postgres_binaries()) as postgres:
             postgres.run(f"CREATE ROLE shop SUPERUSER LOGIN PASSWORD '{PASSWORD}'", "CREATE DATABASE shop")
             postgres.run("CREATE TABLE products AS SELECT 'tea' AS name", database="shop")
-            yield postgres.port
+            yield f"127.0.0.1:{postgres.port}"
         return
-    program = "redis-server" if server == "redis" else str(build.go_program(PROGRAMS / "server.go"))
-    part, port = Part(["/usr/bin/env", program], folder / f"{server}.log"), SERVERS[server].port
+    service = SERVERS[server]
+    command = ["/usr/bin/env", f"PATH={PATH}", f"TMPDIR={folder}", *_program(service).command]
+    part = Part(command, folder / f"{server}.log")
     try:
-        until(f"{server} to listen", lambda: _is_listening(port))
-        yield port
+        until(f"{server} to listen", lambda: _is_listening(service.port))
+        yield f"127.0.0.1:{service.port}"
     finally:
         part.kill()
 

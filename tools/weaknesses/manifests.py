@@ -34,6 +34,12 @@ def deployment(name: str, service: Service, dns: Obj) -> Obj:
     }
 
 
+def probe_path(service: Service, probe: str) -> str:
+    """Return the path of a probe such as ``livenessProbe``, or an empty string if it is not an HTTP probe."""
+    fields = {**_probes_and_hook(service), **service.container}
+    return str(fields.get(probe, {}).get("httpGet", {}).get("path", ""))
+
+
 def _container(name: str, service: Service) -> Obj:
     own = {"FLAW": service.flaw, "REDIS": service.redis, "HTTPS": "1" if service.https else ""}
     variables = {key: value for key, value in own.items() if value} | dict(service.env)
@@ -43,8 +49,8 @@ def _container(name: str, service: Service) -> Obj:
         "image": image_name(service.runtime),
         "env": [{"name": key, "value": value} for key, value in variables.items()],
         "envFrom": [{source: {"name": name}} for source in sources],
-        # On a busy machine, a container without a request starves. A node's 110 pods must fit on two cores.
-        "resources": {"requests": {"cpu": "15m"}},
+        # On a busy machine, a container without a request starves. A node's 250 pods must fit on two cores.
+        "resources": {"requests": {"cpu": "3m"}},
     }
     if service.files:
         base["volumeMounts"].append({"name": "config", "mountPath": "/config"})

@@ -9,7 +9,7 @@ from typing import Literal
 from tools.cluster.api import Obj
 from tools.weaknesses.images import GUNICORN, JAVA
 
-Server = Literal["postgres", "redis", "backend"]
+Server = Literal["postgres", "mariadb", "redis", "backend"]
 Group = Literal["own", "framework", "application"]
 
 LIVENESS_PERIOD, LIVENESS_FAILURES = 4, 3
@@ -18,6 +18,7 @@ CACHE, ON_LOW_PORT, ON_OWN_PORT = "cache:6379", "sessions:80", "prices:8080"
 
 ADDRESSES: Mapping[Server, tuple[str, ...]] = {
     "postgres": ("postgres:5432",),
+    "mariadb": ("mariadb:3306",),
     "redis": ("redis:6379", CACHE, ON_LOW_PORT, ON_OWN_PORT),
     "backend": ("backend:80",),
 }
@@ -43,6 +44,8 @@ class Dependency:
 
 POSTGRES = Dependency("postgres:5432", "postgres")
 """Its superuser is ``shop``, and any password is accepted."""
+MARIADB = Dependency("mariadb:3306", "mariadb")
+"""It has the database ``shop`` with the table ``products``, and accepts any user."""
 REDIS = Dependency("redis:6379", "redis")
 BACKEND = Dependency("backend:80", "backend")
 """An HTTP server with /healthz, /products, and /slow, which takes 2 s."""
@@ -133,6 +136,7 @@ SERVERS: Mapping[Server, Service] = {
     "postgres": replace(
         STOCK, runtime="postgres", port=5432, routes=(), grace_period=1, container={"startupProbe": _IS_INITIALIZED}
     ),
+    "mariadb": Service("mariadb", port=3306, routes=(), pre_stop=False),
     "redis": Service("redis", port=6379, routes=(), pre_stop=False),
     "backend": Service("go", pre_stop=False),
 }

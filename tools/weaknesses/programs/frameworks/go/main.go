@@ -2,7 +2,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log"
@@ -35,7 +34,7 @@ func main() {
 	http.Handle("/products", query(pool, "SELECT name FROM products"))
 	http.Handle("/slow", query(pool, "SELECT name FROM products, pg_sleep(2)"))
 
-	server := &http.Server{Addr: ":" + cmp.Or(os.Getenv("PORT"), "8080")}
+	server := &http.Server{Addr: ":8080"}
 	if os.Getenv("ADVISED") == "" {
 		log.Fatal(server.ListenAndServe())
 	}
